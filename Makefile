@@ -45,10 +45,11 @@ package: rust
 	cargo build --locked --profile packaged --package hatrack --package hatrack-agent
 	packages/debian/build "$${CARGO_TARGET_DIR:-target}/packaged" "$${CARGO_TARGET_DIR:-target}"
 
+# With --examples, rustdoc selects the features that clippy did, and the dependencies are not checked a second time.
 lint: rust
 	cargo fmt --check
 	cargo clippy --workspace --all-targets -- -D warnings
-	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --quiet
+	RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --lib --bins --examples --quiet
 
 # What the tests start beside Rust and Go.
 setup:

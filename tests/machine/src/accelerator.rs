@@ -56,6 +56,14 @@ impl Accelerator {
         }
     }
 
+    /// QEMU's `-cpu`. Vector instructions and five levels of page tables are slow to emulate, and programs use what they find.
+    pub(crate) fn model(self) -> &'static str {
+        match self {
+            Self::Kvm => "max",
+            Self::Emulation => "qemu64,+rdrand",
+        }
+    }
+
     /// Number of the machine's processors. Emulated ones wait for each other when the host has fewer free cores.
     pub(crate) fn processors(self) -> &'static str {
         match self {

@@ -77,7 +77,7 @@ impl Qemu {
         // Tests are killed as well, and nobody would end the machine then.
         let mut command = Command::new("setpriv");
         command.args(["--pdeathsig", "KILL", "qemu-system-x86_64"]);
-        command.args(["-M", "q35", "-accel", accelerator.option(), "-cpu", "max"]);
+        command.args(["-M", "q35", "-accel", accelerator.option(), "-cpu", accelerator.model()]);
         command.args(["-smp", accelerator.processors()]);
         match start {
             Start::Cold(Board::Uefi) => command.args(["-m", "2048", "-bios", UEFI]),

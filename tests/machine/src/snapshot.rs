@@ -49,7 +49,7 @@ fn key(image: &Image, accelerator: Accelerator) -> Result<String> {
     let version = version.context("cannot start qemu-system-x86_64")?.stdout;
     let processor = match accelerator {
         Accelerator::Kvm => std::fs::read_to_string("/proc/cpuinfo").context("cannot read the processor's features")?,
-        Accelerator::Emulation => String::new(),
+        Accelerator::Emulation => format!("flags {}", accelerator.model()),
     };
     let features: String = processor.lines().filter(|line| line.starts_with("flags")).take(1).collect();
     let parts = [image.key.as_bytes(), &version, accelerator.option().as_bytes(), features.as_bytes()];

@@ -25,7 +25,7 @@ struct Source {
 const CONTROL_PLANE: Source = Source {
     name: "control-plane",
     versioned_by: "k8s.io/kubernetes",
-    links: &["kube-apiserver", "kube-controller-manager"],
+    links: &["kube-apiserver", "kube-controller-manager", "kube-scheduler"],
 };
 
 const KUBECTL: Source = Source { name: "kubectl", versioned_by: "k8s.io/kubectl", links: &[] };
@@ -130,10 +130,12 @@ impl Source {
         let _ = writeln!(
             io::stderr(),
             "building {} into {}: once, several minutes",
-            if self.links.is_empty() { self.name.to_owned() } else { self.links.join(" and ") },
+            if self.links.is_empty() { self.name.to_owned() } else { self.links.join(", ") },
             target.parent().unwrap_or(target).display()
         );
-        go(&self.folder(), &["build", "-trimpath", "-ldflags", &version, "-o", &binary.to_string_lossy(), "."])?;
+        // The linker drops the debug information, so the compiler need not write it.
+        let flags = ["build", "-trimpath", "-gcflags=all=-dwarf=false", "-ldflags", &version];
+        go(&self.folder(), &[&flags[..], &["-o", &binary.to_string_lossy(), "."]].concat())?;
         for name in self.links {
             let link = target.join(name);
             symlink(self.name, &link).map_err(Error::file("link", &link))?;
@@ -156,6 +158,8 @@ fn go(sources: &Path, arguments: &[&str]) -> Result<Output> {
         .args(arguments)
         .current_dir(sources)
         .env("CGO_ENABLED", "0")
+        // The compiler collects its garbage less often.
+        .env("GOGC", "400")
         .env("GOFLAGS", "-mod=readonly -buildvcs=false")
         .output()
         .map_err(|source| match source.kind() {
