@@ -204,7 +204,8 @@ prepare_ssh() {
   work=$(mktemp -d)
   trap 'rm -rf "$work"' EXIT
   mkdir "$work/bin"
-  local real checks=()
+  # A machine that loses its power does not close its connections. ssh gives up after a minute of silence.
+  local real checks=(-o ConnectTimeout=10 -o ServerAliveInterval=10 -o ServerAliveCountMax=5)
   real=$(command -v ssh)
   # The host key stays the same when the port changes.
   [ "$port" = "$port_after" ] || checks+=(-o "HostKeyAlias=$(known_as "$real")")
@@ -590,7 +591,8 @@ main() {
   # --copy-host-keys: the machine keeps the ssh host key that the user knows.
   [ -z "$(fact hostKey)$(fact tokenFile)" ] || extra+=(--extra-files "$files")
   anywhere --phases disko,install,reboot --copy-host-keys "${extra[@]}" "$installed" ||
-    fail "$name was not installed" "correct the error above and install again: its disks may be erased, and the machine is in the installer unless it has restarted"
+    fail "$name was not installed" \
+      "its disks may be erased: correct the error above, run \`umount -R /mnt\` in the installer, and install again. If the machine has restarted or lost its power, first start it from a NixOS installation image"
   use_port_after
 
   step 6 "Waiting until $name is Ready"

@@ -3,6 +3,7 @@ tree:
 let
   inherit (tree) lib;
   has = file: builtins.pathExists (tree.outPath + "/${file}");
+  mentions = word: file: lib.hasInfix word (builtins.readFile (tree.outPath + "/${file}"));
 
   # In the order of the modules that have the option in the pinned release.
   bridges = [
@@ -27,7 +28,7 @@ let
       options.system.preSwitchChecks = anything;
     }
     {
-      present = lib.versionAtLeast lib.trivial.release "26.05";
+      present = mentions "inhibitors" "nixos/modules/system/activation/switchable-system.nix";
       options.system.switch.inhibitors = anything;
     }
     {

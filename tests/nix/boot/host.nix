@@ -5,9 +5,12 @@
   config,
   lib,
   pkgs,
+  utils,
   ...
 }:
 {
+  imports = [ ./stubs.nix ];
+
   # The machine keeps no copy of nixpkgs.
   nixpkgs.flake.source = lib.mkForce null;
   nixpkgs.config.replaceStdenv = import ./stdenv.nix { inherit nixpkgs programs; };
@@ -72,6 +75,8 @@
 
   boot = {
     loader.grub.enable = false;
+    # Those of ZFS lie among the kernel's own, and NVIDIA's are missing.
+    extraModulePackages = lib.mkForce [ ];
     kernelParams = [
       "console=ttyS0"
       "mitigations=off"
@@ -86,7 +91,8 @@
   system.build.initialRamdisk = lib.mkForce (
     import ./first-stage.nix {
       inherit pkgs;
-      root = config.fileSystems."/".device;
+      fileSystems = lib.filter utils.fsNeededForBoot config.system.build.fileSystems;
+      hostId = config.environment.etc.hostid.source or null;
     }
   );
 

@@ -23,9 +23,8 @@ let
         device = "/dev/disk/by-label/nixos";
         fsType = "ext4";
       };
-      # The first card leads to ssh, the second to the other machines.
+      # eth0 of a virtual machine leads to ssh, eth1 of a container to the other machines.
       networking.usePredictableInterfaceNames = false;
-      networking.interfaces.eth1.useDHCP = false;
       system.stateVersion = "26.05";
     };
 
@@ -36,9 +35,11 @@ let
     in
     {
       imports = [ stand-ins ];
-      networking.interfaces.eth1.ipv4.addresses = lib.optional (host.address != null) {
-        inherit (host) address;
-        prefixLength = 24;
+      networking.interfaces = lib.mkIf (host.address != null) {
+        eth1.ipv4.addresses = lib.singleton {
+          inherit (host) address;
+          prefixLength = 24;
+        };
       };
       hatrack = {
         base.sshKeys = [ key ];
@@ -53,6 +54,18 @@ let
     modules = [ module ];
   };
 
+  # A host whose disks are laid out by the flake.
+  installed =
+    layout:
+    host "phone-orchestrator" {
+      imports = [ layout ];
+      boot.initrd.availableKernelModules = [
+        "virtio_blk"
+        "virtio_pci"
+      ];
+    };
+  disk = number: "/dev/disk/by-id/virtio-disk-${toString number}";
+
   hosts = flake.lib.mkCluster {
     modules = [ common ];
     hosts = {
@@ -62,25 +75,29 @@ let
         # The one driver that is a part of the kernel.
         hatrack.gpu.driver = "amdgpu";
       };
+      gpu-2 = host "gpu-worker" {
+        hatrack.host.address = "10.0.0.8";
+        hatrack.gpu.driver = "nvidia-open";
+      };
       phones-1 = host "phone-orchestrator" { };
-      # On a disk that is laid out by the flake.
-      phones-2 = host "phone-orchestrator" {
-        imports = [ (flake.lib.disks.single-disk { device = "/dev/disk/by-id/virtio-system"; }) ];
-        boot.initrd.availableKernelModules = [
-          "virtio_blk"
-          "virtio_pci"
-        ];
+      phones-2 = installed (flake.lib.disks.single-disk { device = disk 0; });
+      phones-3 = installed {
+        imports = [ (flake.lib.disks.zfs-mirror { devices = map disk (lib.range 1 2); }) ];
+        networking.hostId = "8425e349";
       };
       worker-1 = host "worker" { hatrack.host.address = "10.0.0.2"; };
     };
   };
+
+  generation = name: change: hosts.${name}.extendModules { modules = [ change ]; };
 in
 hosts
 // {
-  # Another generation of a host.
-  phones-1-changed = hosts.phones-1.extendModules {
-    modules = [ { hatrack.agent.expects.phones = 3; } ];
-  };
+  gpu-2-changed = generation "gpu-2" { hatrack.agent.expects.gpus = 3; };
+  gpu-2-other-driver = generation "gpu-2" { hatrack.gpu.driver = lib.mkForce "nvidia-closed"; };
+  phones-1-changed = generation "phones-1" { hatrack.agent.expects.phones = 3; };
+  # Its kernel finds nothing to start, and panics.
+  phones-2-broken = generation "phones-2" { boot.kernelParams = [ "rdinit=/missing" ]; };
   installer = lib.nixosSystem {
     modules = [
       stand-ins

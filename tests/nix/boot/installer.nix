@@ -21,5 +21,9 @@ in
     install
     pkgs.cpio
   ];
+  boot.supportedFilesystems = [ "zfs" ];
+  # Not that of any host.
+  networking.hostId = "00000001";
+  networking.firewall.enable = false;
   nix.settings.substituters = pkgs.lib.mkForce [ ];
 }

@@ -104,6 +104,9 @@
     "nix-setup-systemd"
   ];
   nss-cacert = [ "etc/ssl/certs/ca-bundle.crt=/etc/ssl/certs/ca-certificates.crt" ];
+  nvidia-container-toolkit = [ ];
+  nvidia-persistenced = [ ];
+  nvidia-x11 = [ ];
   openresolv = [ "openresolv" ];
   openssh = [
     "openssh-client"
@@ -166,7 +169,11 @@
   which = [ "debianutils" ];
   xauth = [ "xauth" ];
   xz = [ "xz-utils" ];
-  # The scripts of disko name it for every layout.
-  zfs = [ ];
+  zfs = [
+    "zfs-zed"
+    "zfsutils-linux"
+    "etc/zfs/zed.d=/usr/lib/zfs-linux/zed.d"
+    "etc/zfs/zpool.d=/usr/lib/zfs-linux/zpool.d"
+  ];
   zstd = [ "zstd" ];
 }
