@@ -32,12 +32,14 @@ scripts: rust go setup
 	tests/fixtures/record --check tests/fixtures/*.tree
 	tests/nix/run
 
-# What hatrack costs, beside its targets. Root is needed for uevents.
+# What hatrack costs, beside its targets. Root is needed for uevents. TOPICS=--help lists what can be measured alone.
 bench: rust go setup
 	cargo build --profile packaged --package hatrack-agent --package hatrack-operator
+	cargo build --release --package hatrack --package hatrack-bench
 	ulimit -n "$$(ulimit -Hn)" && \
 	HATRACK_AGENT="$${CARGO_TARGET_DIR:-target}/packaged/hatrack-agent" \
-	HATRACK_OPERATOR="$${CARGO_TARGET_DIR:-target}/packaged/hatrack-operator" cargo run --release --package hatrack-bench
+	HATRACK_OPERATOR="$${CARGO_TARGET_DIR:-target}/packaged/hatrack-operator" \
+	HATRACK_CLI="$${CARGO_TARGET_DIR:-target}/release/hatrack" "$${CARGO_TARGET_DIR:-target}/release/hatrack-bench" $(TOPICS)
 
 # The Debian package of agent and command line.
 package: rust

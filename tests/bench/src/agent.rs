@@ -1,9 +1,9 @@
 //! The agent under measurement, with its own certificate, against a control plane with everything in `k8s/`.
 
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use hatrack_api::access;
 use hatrack_testbed::{ControlPlane, Identity, unique};
 use kube::Client;
@@ -11,6 +11,7 @@ use kube::api::{Api, PostParams};
 use tempfile::TempDir;
 
 use crate::answers::Answers;
+use crate::process::Process;
 
 /// A control plane that knows what a node is.
 pub(crate) struct Cluster {
@@ -27,9 +28,6 @@ pub(crate) struct Node {
     pub(crate) identity: Identity,
     folder: TempDir,
 }
-
-/// A running agent; it ends with this value.
-pub(crate) struct Agent(Child);
 
 impl Cluster {
     /// Applies `k8s/` to a control plane.
@@ -62,20 +60,13 @@ impl Cluster {
         kubeconfig: &Path,
         root: &Path,
         answers: Option<&Answers>,
-    ) -> Result<Agent> {
+    ) -> Result<Process> {
         let file = node.folder.path().join("agent.toml");
         let state = node.folder.path().join("state");
         let told = answers.map_or_else(|| "[nvml]\nmode = \"off\"\n".to_owned(), Answers::configuration);
         std::fs::write(&file, configuration(node, kubeconfig, root, &state) + &told)?;
-        let child = Command::new(&self.binary)
-            .args(["run", "--config"])
-            .arg(&file)
-            .envs(answers.into_iter().flat_map(Answers::environment))
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()
-            .with_context(|| format!("failed to start `{}`", self.binary.display()))?;
-        Ok(Agent(child))
+        let environment = answers.into_iter().flat_map(Answers::environment);
+        Process::start(Command::new(&self.binary).args(["run", "--config"]).arg(&file).envs(environment))
     }
 }
 
@@ -86,19 +77,4 @@ fn configuration(node: &Node, kubeconfig: &Path, root: &Path, state: &Path) -> S
         "name = \"{name}\"\nclass = \"gpu-worker\"\nlisten = \"127.0.0.1:0\"\nroot = \"{root}\"\nstate-dir = \"{state}\"\n\
          [api]\nkubeconfig = \"{kubeconfig}\"\n"
     )
-}
-
-impl Agent {
-    /// Its process.
-    pub(crate) fn pid(&self) -> u32 {
-        self.0.id()
-    }
-}
-
-impl Drop for Agent {
-    fn drop(&mut self) {
-        // A child that has ended already is what is wanted.
-        _ = self.0.kill();
-        _ = self.0.wait();
-    }
 }

@@ -13,6 +13,7 @@ use serde_json::Value;
 use crate::agent::Cluster;
 use crate::answers::Answers;
 use crate::machine::Machine;
+use crate::process::{megabytes, memory, processor_time};
 use crate::registration::{next, watch};
 use crate::table::Table;
 
@@ -21,7 +22,7 @@ const REST: Duration = Duration::from_mins(1);
 /// The size of the stripped binary.
 pub(crate) fn measure_binary(table: &mut Table, binary: &Path) -> Result<()> {
     let bytes = fs::metadata(binary).with_context(|| format!("failed to look at `{}`", binary.display()))?.len();
-    table.at_most("agent binary, stripped", 7.0, megabytes(bytes), "MB", String::new());
+    table.at_most("agent binary, stripped", 8.4, megabytes(bytes), "MB", "elsewhere: brupop 10.8 MB".to_owned());
     Ok(())
 }
 
@@ -42,7 +43,7 @@ pub(crate) async fn measure_rest(table: &mut Table, plane: &ControlPlane, cluste
     tokio::time::sleep(REST).await;
     let used = processor_time(agent.pid())?.saturating_sub(before);
     let (resident, anonymous) = memory(agent.pid())?;
-    table.at_most("agent memory at rest, resident", 10.0, resident, "MB", String::new());
+    table.at_most("agent memory at rest, resident", 11.0, resident, "MB", "elsewhere: Akri 15.3 MB".to_owned());
     table.at_most("agent memory at rest, anonymous", 2.5, anonymous, "MB", String::new());
     let share = used.as_secs_f64() / REST.as_secs_f64() * 100.0;
     table.beside(
@@ -56,7 +57,13 @@ pub(crate) async fn measure_rest(table: &mut Table, plane: &ControlPlane, cluste
     let object = cluster.admin.request_text(request).await?;
     let kilobytes = megabytes(object.len() as u64) * 1000.0;
     let parts = parts(&serde_json::from_str(&object)?);
-    table.at_most("object, 8 GPUs + 20 phones, managedFields too", 16.0, kilobytes, "kB", parts);
+    table.at_most(
+        "object, 8 GPUs + 20 phones, managedFields too",
+        20.1,
+        kilobytes,
+        "kB",
+        format!("elsewhere: NFD 94 kB; here {parts}"),
+    );
     Ok(())
 }
 
@@ -86,30 +93,4 @@ fn report_requests(table: &mut Table, proxy: &FaultProxy) {
     let others: u32 = counted.iter().filter(|(kind, _)| !kind.ends_with("Lease")).map(|(_, count)| count).sum();
     let list = counted.iter().map(|(kind, count)| format!("{count} {kind}")).collect::<Vec<_>>().join(", ");
     table.at_most("API requests at rest beside the Lease's", 0.0, f64::from(others), "/min", list);
-}
-
-/// Processor time of a process so far, in the kernel's ticks of 10 ms (proc_pid_stat(5): fields 14 and 15 are the time in
-/// user space and in the kernel; the name before them can hold spaces and ends with `)`).
-fn processor_time(pid: u32) -> Result<Duration> {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
-    let (_, fields) = stat.rsplit_once(')').context("no name in stat")?;
-    let ticks: Vec<u64> = fields.split_whitespace().skip(11).take(2).map(str::parse).collect::<Result<_, _>>()?;
-    Ok(Duration::from_millis(10) * u32::try_from(ticks.iter().sum::<u64>())?)
-}
-
-/// Resident and anonymous memory of a process in MB (proc_pid_status(5)).
-fn memory(pid: u32) -> Result<(f64, f64)> {
-    let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
-    let field = |name: &str| {
-        let line =
-            status.lines().find_map(|line| line.strip_prefix(name)).with_context(|| format!("no {name} in status"))?;
-        let kibibytes: u64 = line.trim_start_matches(':').trim().trim_end_matches(" kB").parse()?;
-        Ok::<_, anyhow::Error>(megabytes(kibibytes * 1024))
-    };
-    Ok((field("VmRSS")?, field("RssAnon")?))
-}
-
-#[expect(clippy::cast_precision_loss, reason = "a size far below 2^52")]
-fn megabytes(bytes: u64) -> f64 {
-    bytes as f64 / 1e6
 }

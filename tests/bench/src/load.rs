@@ -26,9 +26,11 @@ use serde_json::json;
 use tokio::task::JoinHandle;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
-use crate::operator::{AT_A_TIME, Bench, Operator};
+use crate::operator::Operator;
 use crate::sample::Sample;
+use crate::society::{Society, Wearer, node_name};
 use crate::table::Table;
+use crate::workload::{AT_A_TIME, Workload, burst, singles};
 
 /// Machines, and what the rows of a fleet of so many are called.
 const FLEETS: [(usize, Rows); 2] = [
@@ -74,6 +76,10 @@ impl Rows {
     }
 }
 
+/// Requests one after the other.
+const SINGLES: usize = 30;
+/// Requests at once.
+const BURST: usize = 300;
 /// How often an agent renews its Lease.
 const PERIOD: Duration = Duration::from_secs(10);
 /// How many seconds a machine may be silent.
@@ -85,24 +91,24 @@ const LIMIT: Duration = Duration::from_mins(5);
 
 /// Measures the operator beside fleets that live.
 pub(crate) async fn measure(table: &mut Table, plane: &ControlPlane) -> Result<()> {
-    let bench = Bench::prepare(plane).await?;
-    bench.policy(&json!({"nodeGraceSeconds": GRACE})).await?;
+    let society = Society::install(plane, Wearer::ServiceAccount).await?;
+    society.policy(&json!({"nodeGraceSeconds": GRACE})).await?;
     let operator = Operator::start(plane, &format!("lease = \"15s\"\nstop = \"{STOP}s\"\n"))?;
     within("a leader", operator.leads()).await?;
     let mut fleet = Fleet::default();
     for (size, rows) in FLEETS {
-        within("the machines that join", fleet.grow(size, plane, &bench)).await?;
+        within("the machines that join", fleet.grow(size, plane, &society)).await?;
         within("an operator that knows them", operator.knows_everything()).await?;
         // Everybody renews twice before anything is measured.
         sleep(2 * PERIOD).await;
         fleet.pulse().clear();
-        let singles = within("hats that are asked for one by one", bench.singles()).await?;
+        let singles = within("hats that are asked for one by one", singles(&society, SINGLES)).await?;
         let renewed = fleet.pulse().in_words();
         let active = format!("p50 {:.1} ms; {renewed}", singles.median());
         rows.put(table, rows.active, (1000.0, "ms"), singles.quantile(0.99), active);
-        let rate = within("hats that are asked for at once", bench.burst()).await?;
+        let rate = within("hats that are asked for at once", burst(&society, BURST)).await?;
         table.beside(rows.rate, format!("{rate:.0}/s"), String::new());
-        let lost = within("hats of the machine that was lost", fleet.lose_one(&bench)).await?;
+        let lost = within("hats of the machine that was lost", fleet.lose_one(&society)).await?;
         rows.put(table, rows.lost, (5.0, "s"), lost.beyond.as_secs_f64(), lost.in_words);
         rows.put(table, rows.memory, (100.0, "MB"), operator.resident_megabytes()?, String::new());
     }
@@ -180,12 +186,12 @@ impl Fleet {
     }
 
     /// Lets machines join until there are so many.
-    async fn grow(&mut self, size: usize, plane: &ControlPlane, bench: &Bench) -> Result<()> {
+    async fn grow(&mut self, size: usize, plane: &ControlPlane, society: &Society) -> Result<()> {
         let numbers: Range<usize> = std::mem::replace(&mut self.joined, size)..size;
-        let (first, pulse, admin) = (numbers.start, &self.pulse, bench.admin());
+        let (first, pulse, admin) = (numbers.start, &self.pulse, society.admin());
         let joining = numbers.map(|number| async move {
-            bench.machine(number).await?;
-            let name = format!("node-{number}");
+            society.machine(number).await?;
+            let name = node_name(number);
             let (role, binding) = access::node(&name);
             Api::<ClusterRole>::all(admin.clone()).create(&PostParams::default(), &role).await?;
             Api::<ClusterRoleBinding>::all(admin.clone()).create(&PostParams::default(), &binding).await?;
@@ -203,9 +209,9 @@ impl Fleet {
     }
 
     /// The machine with the most hats falls silent.
-    async fn lose_one(&mut self, bench: &Bench) -> Result<Lost> {
+    async fn lose_one(&mut self, society: &Society) -> Result<Lost> {
         let mut worn: BTreeMap<String, Vec<String>> = BTreeMap::new();
-        for binding in bench.bindings().list(&ListParams::default()).await? {
+        for binding in society.api().list(&ListParams::default()).await? {
             if let Some(node) = node_of(&binding) {
                 worn.entry(node).or_default().push(binding.name_any());
             }
@@ -216,13 +222,13 @@ impl Fleet {
         machine.agent.abort();
         let silent = *machine.renewed.lock().unwrap_or_else(PoisonError::into_inner);
         for hat in &hats {
-            while node_of(&bench.bindings().get(hat).await?).is_none_or(|now| now == node) {
+            while node_of(&society.api().get(hat).await?).is_none_or(|now| now == node) {
                 sleep(Duration::from_millis(20)).await;
             }
         }
         let moved = silent.elapsed();
         let beyond = moved.saturating_sub(Duration::from_secs(GRACE + STOP));
-        let leases: Api<NodeLease> = Api::namespaced(bench.admin().clone(), SYSTEM_NAMESPACE);
+        let leases: Api<NodeLease> = Api::namespaced(society.admin().clone(), SYSTEM_NAMESPACE);
         let is_fenced = |lease: &NodeLease| {
             lease.spec.as_ref().and_then(|spec| spec.lease_transitions).is_some_and(|transitions| transitions > 0)
         };

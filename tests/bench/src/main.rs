@@ -1,7 +1,6 @@
 //! `make bench`: what hatrack costs on this machine, beside the targets of `docs/measured.md`.
 //!
-//! Times depend on the machine, so each stands beside a yardstick of the same run: the bare work that it cannot be faster than.
-//! The binaries that are measured are named by `HATRACK_AGENT` and `HATRACK_OPERATOR`. Arguments name the topics to measure ([`TOPICS`]), none of them meaning all.
+//! Times depend on the machine, so each stands beside a baseline of the same run: a peer, or the bare work that it cannot be faster than.
 
 mod agent;
 mod answers;
@@ -11,69 +10,109 @@ mod footprint;
 mod load;
 mod machine;
 mod operator;
+mod peer;
 mod placement;
+mod process;
 mod registration;
 mod sample;
+mod scheduler;
+mod society;
 mod table;
+mod top;
+mod workload;
+mod writes;
 
-use std::path::PathBuf;
+use std::io::{self, Write};
+use std::process::ExitCode;
 
-use anyhow::{Context, Result};
-use hatrack_testbed::{ControlPlane, Options};
+use anyhow::Result;
+use clap::{Parser, ValueEnum};
+use hatrack_testbed::{ControlPlane, Options, PrivateControlPlane};
 
 use crate::agent::Cluster;
 use crate::table::Table;
 
-/// What can be measured alone.
-const TOPICS: [&str; 8] = ["placement", "discovery", "binary", "start", "event", "rest", "operator", "load"];
-
-#[tokio::main]
-async fn main() -> Result<()> {
-    let wanted: Vec<String> = std::env::args().skip(1).collect();
-    if let Some(unknown) = wanted.iter().find(|topic| !TOPICS.contains(&topic.as_str())) {
-        anyhow::bail!("`{unknown}` is no topic: {}", TOPICS.join(", "));
-    }
-    let is_wanted = |topic: &str| wanted.is_empty() || wanted.iter().any(|wanted| wanted == topic);
-    let mut table = Table::default();
-    let measured = measure(&mut table, is_wanted).await;
-    // What was measured before something failed was measured.
-    table.print()?;
-    measured
+/// Measures what hatrack costs on this machine
+///
+/// HATRACK_AGENT, HATRACK_OPERATOR and HATRACK_CLI name the programs to measure. `make bench TOPICS=...` builds them and sets these.
+#[derive(Parser)]
+struct Arguments {
+    /// What to measure [default: everything]
+    topics: Vec<Topic>,
 }
 
-/// Measures the topics that are wanted, one after the other.
-async fn measure(table: &mut Table, is_wanted: impl Fn(&str) -> bool) -> Result<()> {
-    let agent = std::env::var_os("HATRACK_AGENT").map(PathBuf::from);
-    let agent = || agent.clone().context("HATRACK_AGENT names no agent: run `make bench`");
-    if is_wanted("placement") {
-        placement::measure(table)?;
-    }
-    if is_wanted("discovery") {
-        discovery::measure(table)?;
-    }
-    if is_wanted("binary") {
-        footprint::measure_binary(table, &agent()?)?;
-    }
-    if ["start", "event", "rest"].into_iter().any(&is_wanted) {
-        let plane = ControlPlane::private(Options { audit: false, ..Options::default() }).await?;
-        let cluster = Cluster::install(&plane, agent()?).await?;
-        if is_wanted("start") {
-            registration::measure_start(table, &plane, &cluster).await?;
+#[derive(Clone, Copy, ValueEnum)]
+enum Topic {
+    /// Decisions in memory
+    Placement,
+    /// One scan of a machine with 8 GPUs and 20 phones
+    Discovery,
+    /// Size of the agent
+    Binary,
+    /// From the start of the agent to its devices in the cluster
+    Start,
+    /// From a uevent to the change in the cluster; needs root
+    Event,
+    /// Memory, processor time and requests of an idle agent
+    Rest,
+    /// Start and memory of the operator
+    Operator,
+    /// Every request that 1, 100 and 10,000 bindings cause
+    Writes,
+    /// From request to Active, beside kube-scheduler
+    Peer,
+    /// The operator with 1,000 and 5,000 machines that renew their Leases
+    Load,
+    /// `hatrack top` with 1,000 machines, beside kubectl, and k9s if it is installed
+    Top,
+}
+
+#[tokio::main]
+async fn main() -> ExitCode {
+    let Arguments { topics } = Arguments::parse();
+    let mut table = Table::default();
+    let measured = async {
+        for topic in if topics.is_empty() { Topic::value_variants() } else { &topics } {
+            measure(&mut table, *topic).await?;
         }
-        if is_wanted("event") {
-            registration::measure_event(table, &plane, &cluster).await?;
+        anyhow::Ok(())
+    };
+    // What was measured before a failure is printed too.
+    let Err(error) = measured.await.and(table.print()) else { return ExitCode::SUCCESS };
+    _ = writeln!(io::stderr(), "error: {error:#}");
+    ExitCode::FAILURE
+}
+
+async fn measure(table: &mut Table, topic: Topic) -> Result<()> {
+    match topic {
+        Topic::Placement => placement::measure(table),
+        Topic::Discovery => discovery::measure(table),
+        Topic::Binary => footprint::measure_binary(table, &process::program("HATRACK_AGENT")?),
+        Topic::Start => with_agent(table, registration::measure_start).await,
+        Topic::Event => with_agent(table, registration::measure_event).await,
+        Topic::Rest => with_agent(table, footprint::measure_rest).await,
+        Topic::Operator => operator::measure(table, &*plane().await?).await,
+        Topic::Writes => writes::measure(&ControlPlane::private(Options::default()).await?).await,
+        Topic::Peer => {
+            for round in peer::ROUNDS {
+                peer::measure(table, &*plane().await?, round).await?;
+            }
+            Ok(())
         }
-        if is_wanted("rest") {
-            footprint::measure_rest(table, &plane, &cluster).await?;
-        }
+        Topic::Load => load::measure(table, &*plane().await?).await,
+        Topic::Top => top::measure(table, &*plane().await?).await,
     }
-    if is_wanted("operator") {
-        let plane = ControlPlane::private(Options { audit: false, ..Options::default() }).await?;
-        operator::measure(table, &plane).await?;
-    }
-    if is_wanted("load") {
-        let plane = ControlPlane::private(Options { audit: false, ..Options::default() }).await?;
-        load::measure(table, &plane).await?;
-    }
-    Ok(())
+}
+
+/// A control plane that spends no time on an audit log.
+async fn plane() -> Result<PrivateControlPlane> {
+    Ok(ControlPlane::private(Options { audit: false, ..Options::default() }).await?)
+}
+
+async fn with_agent(
+    table: &mut Table,
+    measure: impl AsyncFnOnce(&mut Table, &ControlPlane, &Cluster) -> Result<()>,
+) -> Result<()> {
+    let (agent, plane) = (process::program("HATRACK_AGENT")?, plane().await?);
+    measure(table, &plane, &Cluster::install(&plane, agent).await?).await
 }

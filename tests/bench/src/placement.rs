@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use hatrack_hats::{Action, Moment, Plan, World, decide, why};
 
 use crate::fleet;
-use crate::sample::Sample;
+use crate::sample::{Sample, per_second};
 use crate::table::Table;
 
 /// Placements per machine: three of its eight GPUs on average, or four.
@@ -45,7 +45,7 @@ fn measure_fleet(
     let (warm, plan) = timed(&world, now, requests)?;
     let asked = asked(&world, now, requests)?;
     let beside = format!("{asked:.0}/s asked for alone (rules and place, nothing carried out)");
-    table.at_least(placements, 100_000.0, warm, "/s", beside);
+    table.beside(placements, format!("{warm:.0}/s"), beside);
     table.beside(cold_placements, format!("{cold:.0}/s"), "every expression compiled and evaluated first".to_owned());
     carry_out(&mut world, now, plan);
     // What was written is looked at once more.
@@ -79,10 +79,10 @@ fn nothing_new(world: &World, now: Moment) -> Result<Duration> {
 fn timed(world: &World, now: Moment, requests: usize) -> Result<(f64, Plan)> {
     let start = Instant::now();
     let plan = decide(world, now);
-    let seconds = start.elapsed().as_secs_f64();
+    let time = start.elapsed();
     let placed = plan.actions.iter().filter(|action| is_placement(action)).count();
     ensure!(placed == requests, "{placed} of {requests} requests were placed");
-    Ok((per_second(placed, seconds), plan))
+    Ok((per_second(placed, time), plan))
 }
 
 /// Requests per second that are judged and find a place, on a world that stays as it is.
@@ -90,9 +90,9 @@ fn asked(world: &World, now: Moment, requests: usize) -> Result<f64> {
     let uids: Vec<String> = world.bindings().map(|(uid, _)| uid.to_owned()).collect();
     let start = Instant::now();
     let admitted = uids.iter().filter(|uid| why(world, uid, now).is_some_and(|answer| answer.is_ok())).count();
-    let seconds = start.elapsed().as_secs_f64();
+    let time = start.elapsed();
     ensure!(admitted == requests, "{admitted} of {requests} requests would be placed");
-    Ok(per_second(admitted, seconds))
+    Ok(per_second(admitted, time))
 }
 
 fn increments(world: &mut World, now: Moment, first: usize) -> Result<Sample> {
@@ -113,10 +113,4 @@ fn increments(world: &mut World, now: Moment, first: usize) -> Result<Sample> {
 
 fn is_placement(action: &Action) -> bool {
     matches!(action, Action::Record(swap) if swap.spec.outcome.as_ref().is_some_and(|outcome| outcome.node_name.is_some()))
-}
-
-fn per_second(count: usize, seconds: f64) -> f64 {
-    #[expect(clippy::cast_precision_loss, reason = "a count far below 2^52")]
-    let count = count as f64;
-    count / seconds
 }

@@ -7,9 +7,9 @@ use anyhow::{Context, Result};
 use futures::{Stream, TryStreamExt};
 use hatrack_api::ClusterNode;
 use hatrack_testbed::ControlPlane;
-use kube::api::{Api, DeleteParams, Patch, PatchParams};
+use kube::api::{Api, DeleteParams, ListParams, Patch, PatchParams};
 use kube::runtime::{WatchStreamExt, watcher};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::agent::{Cluster, Node};
 use crate::machine::Machine;
@@ -35,9 +35,17 @@ pub(crate) async fn measure_start(table: &mut Table, plane: &ControlPlane, clust
         next(&mut seen, |devices| devices > 0).await?;
         times.push(start.elapsed());
     }
-    let (started, bare) = (Sample::from_times(times), two_writes(cluster).await?);
-    let yardstick = format!("{:.3} ms for two writes on an open connection", bare.median());
-    table.at_most("start -> object visible, median", 20.0, started.median(), "ms", yardstick);
+    let started = Sample::from_times(times).median();
+    table.beside("start -> object visible, median", format!("{started:.3} ms"), String::new());
+    let registered = Api::<ClusterNode>::all(cluster.admin.clone()).list(&ListParams::default().limit(1)).await?;
+    let whole = json!(registered.items.first().context("no machine has registered")?.status);
+    for (title, status) in [
+        ("  times two writes of a nearly empty object", small_status()),
+        ("  times two writes of the same object", whole),
+    ] {
+        let bare = two_writes(cluster, &status).await?.median();
+        table.at_most(title, 3.0, started / bare, "x", format!("{bare:.3} ms on an open connection"));
+    }
     Ok(())
 }
 
@@ -56,21 +64,25 @@ pub(crate) async fn measure_event(table: &mut Table, plane: &ControlPlane, clust
         devices = next(&mut seen, |now| now != devices).await?;
         times.push(start.elapsed());
     }
-    let (events, bare) = (Sample::from_times(times), two_writes(cluster).await?);
-    let yardstick = format!("{:.3} ms for two writes on an open connection", bare.median());
-    table.beside("uevent -> object visible, median", format!("{:.3} ms", events.median()), yardstick);
+    let (events, bare) = (Sample::from_times(times), two_writes(cluster, &small_status()).await?);
+    let baseline = format!("{:.3} ms for two writes on an open connection", bare.median());
+    table.beside("uevent -> object visible, median", format!("{:.3} ms", events.median()), baseline);
     table.at_most("uevent -> object visible, p99", 50.0, events.quantile(0.99), "ms", String::new());
     Ok(())
 }
 
+fn small_status() -> Value {
+    json!({"summary": {"gpus": "0/0"}})
+}
+
 /// Creating an object and writing its status, as a registration does, from a client that is connected already.
-async fn two_writes(cluster: &Cluster) -> Result<Sample> {
+async fn two_writes(cluster: &Cluster, status: &Value) -> Result<Sample> {
     let nodes: Api<ClusterNode> = Api::all(cluster.admin.clone());
     let manager = PatchParams::apply("hatrack-bench");
     let mut times = Vec::new();
     for number in 0..STARTS {
         let name = format!("bare-{number}");
-        let object = |fields: serde_json::Value| {
+        let object = |fields: Value| {
             let mut object =
                 json!({"apiVersion": "society.zeta.io/v1alpha1", "kind": "ClusterNode", "metadata": {"name": name}});
             object
@@ -81,7 +93,7 @@ async fn two_writes(cluster: &Cluster) -> Result<Sample> {
         };
         let start = Instant::now();
         nodes.patch(&name, &manager, &object(json!({"spec": {"class": "worker"}}))).await?;
-        nodes.patch_status(&name, &manager, &object(json!({"status": {"summary": {"gpus": "0/0"}}}))).await?;
+        nodes.patch_status(&name, &manager, &object(json!({"status": status}))).await?;
         times.push(start.elapsed());
         nodes.delete(&name, &DeleteParams::default()).await?;
     }

@@ -39,3 +39,9 @@ impl Sample {
         self.quantile(0.5)
     }
 }
+
+pub(crate) fn per_second(count: usize, time: Duration) -> f64 {
+    #[expect(clippy::cast_precision_loss, reason = "a count far below 2^52")]
+    let count = count as f64;
+    count / time.as_secs_f64()
+}

@@ -6,11 +6,11 @@ use anyhow::Result;
 
 /// One measured value beside its target.
 struct Row {
-    what: &'static str,
+    what: String,
     target: String,
     measured: String,
     met: Option<bool>,
-    yardstick: String,
+    baseline: String,
 }
 
 /// Rows in the order in which they were measured.
@@ -20,41 +20,41 @@ pub(crate) struct Table {
 }
 
 impl Table {
-    /// Adds a value that shall be at most `limit`, with the yardstick of the same run.
-    pub(crate) fn at_most(&mut self, what: &'static str, limit: f64, value: f64, unit: &str, yardstick: String) {
+    /// Adds a value that shall be at most `limit`, with the baseline of the same run.
+    pub(crate) fn at_most(&mut self, what: &str, limit: f64, value: f64, unit: &str, baseline: String) {
         let target = format!("≤ {limit} {unit}");
         self.rows.push(Row {
-            what,
+            what: what.to_owned(),
             target,
             measured: format!("{value:.3} {unit}"),
             met: Some(value <= limit),
-            yardstick,
+            baseline,
         });
     }
 
-    /// Adds a value that shall be at least `limit`, with the yardstick of the same run.
-    pub(crate) fn at_least(&mut self, what: &'static str, limit: f64, value: f64, unit: &str, yardstick: String) {
+    /// Adds a value that shall be at least `limit`, with the baseline of the same run.
+    pub(crate) fn at_least(&mut self, what: &str, limit: f64, value: f64, unit: &str, baseline: String) {
         let target = format!("≥ {limit} {unit}");
         let met = Some(value >= limit);
-        self.rows.push(Row { what, target, measured: format!("{value:.0} {unit}"), met, yardstick });
+        self.rows.push(Row { what: what.to_owned(), target, measured: format!("{value:.1} {unit}"), met, baseline });
     }
 
     /// Adds a value that has no target of its own.
-    pub(crate) fn beside(&mut self, what: &'static str, measured: String, yardstick: String) {
-        self.rows.push(Row { what, target: String::new(), measured, met: None, yardstick });
+    pub(crate) fn beside(&mut self, what: &str, measured: String, baseline: String) {
+        self.rows.push(Row { what: what.to_owned(), target: String::new(), measured, met: None, baseline });
     }
 
     /// Writes the table to standard output.
     pub(crate) fn print(&self) -> Result<()> {
         let mut out = io::stdout().lock();
-        writeln!(out, "{:<44} {:>12} {:>18}        yardstick of the same run", "", "target", "measured")?;
-        for Row { what, target, measured, met, yardstick } in &self.rows {
+        writeln!(out, "{:<58} {:>12} {:>18}        baseline of the same run", "", "target", "measured")?;
+        for Row { what, target, measured, met, baseline } in &self.rows {
             let verdict = match met {
                 Some(true) => "met",
                 Some(false) => "MISSED",
                 None => "",
             };
-            writeln!(out, "{what:<44} {target:>12} {measured:>18} {verdict:<6} {yardstick}")?;
+            writeln!(out, "{what:<58} {target:>12} {measured:>18} {verdict:<6} {baseline}")?;
         }
         Ok(())
     }

@@ -29,6 +29,8 @@ pub struct AuditEvent {
     pub message: String,
     /// When the request came, in RFC 3339 with microseconds.
     pub received: String,
+    /// When it was answered.
+    pub answered: String,
 }
 
 /// The part of `audit.k8s.io/v1` Event that is used here.
@@ -42,6 +44,7 @@ struct Line {
     object_ref: Option<ObjectRef>,
     response_status: Option<Status>,
     request_received_timestamp: String,
+    stage_timestamp: String,
 }
 
 #[derive(Deserialize)]
@@ -116,5 +119,6 @@ fn parse(path: &Path, line: &str) -> Result<AuditEvent> {
         status: code,
         message,
         received: line.request_received_timestamp,
+        answered: line.stage_timestamp,
     })
 }

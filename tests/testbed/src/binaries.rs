@@ -58,16 +58,12 @@ impl Binaries {
     /// # Errors
     /// When a program is missing and cannot be built: the message says how to get it.
     pub fn find() -> Result<Self> {
-        let built = |name: &str| match provided(name) {
-            Some(path) => Ok(path),
-            None => Ok(CONTROL_PLANE.build()?.join(name)),
-        };
         let found = Self {
             etcd: provided("etcd")
                 .or_else(|| on_path("etcd"))
                 .ok_or(Error::Missing { program: "etcd", hint: ETCD_HINT })?,
-            kube_apiserver: built("kube-apiserver")?,
-            kube_controller_manager: built("kube-controller-manager")?,
+            kube_apiserver: CONTROL_PLANE.program("kube-apiserver")?,
+            kube_controller_manager: CONTROL_PLANE.program("kube-controller-manager")?,
         };
         on_path("flock").ok_or(Error::Missing { program: "flock", hint: FLOCK_HINT })?;
         Ok(found)
@@ -80,10 +76,15 @@ impl Binaries {
 /// # Errors
 /// When it cannot be built: the message says how to get it.
 pub fn kubectl() -> Result<PathBuf> {
-    match provided("kubectl") {
-        Some(path) => Ok(path),
-        None => Ok(KUBECTL.build()?.join("kubectl")),
-    }
+    KUBECTL.program("kubectl")
+}
+
+/// kube-scheduler, which the benchmark runs beside the operator.
+///
+/// # Errors
+/// When it cannot be built: the message says how to get it.
+pub fn kube_scheduler() -> Result<PathBuf> {
+    CONTROL_PLANE.program("kube-scheduler")
 }
 
 fn provided(name: &str) -> Option<PathBuf> {
@@ -101,9 +102,12 @@ fn on_path(name: &str) -> Option<PathBuf> {
 }
 
 impl Source {
-    /// The folder with the binary, made if it is not there.
-    fn build(&self) -> Result<PathBuf> {
-        cached(self.name, &self.build_key()?, |scratch| self.compile(scratch))
+    /// One of its programs, built if it is neither provided nor cached.
+    fn program(&self, name: &str) -> Result<PathBuf> {
+        match provided(name) {
+            Some(path) => Ok(path),
+            None => Ok(cached(self.name, &self.build_key()?, |scratch| self.compile(scratch))?.join(name)),
+        }
     }
 
     fn folder(&self) -> PathBuf {

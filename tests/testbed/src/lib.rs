@@ -39,7 +39,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 pub use audit::{AuditEvent, AuditLog};
 pub use authority::Identity;
-pub use binaries::{Binaries, kubectl};
+pub use binaries::{Binaries, kube_scheduler, kubectl};
 pub use bootstrap::BootstrapToken;
 pub use built::program;
 pub use cache::cached;

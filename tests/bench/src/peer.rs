@@ -1,0 +1,56 @@
+//! From request to Active, beside kube-scheduler with the same devices on the same API server. Each runs while the other does not.
+
+use anyhow::Result;
+use hatrack_testbed::ControlPlane;
+
+use crate::operator::Operator;
+use crate::sample::Sample;
+use crate::scheduler::Scheduler;
+use crate::society::{GPUS, Society, Wearer};
+use crate::table::Table;
+use crate::workload::{Workload, burst, singles};
+
+/// Numbers of machines, and who asks. A pod gets no role, so a person is the closer comparison.
+pub(crate) const ROUNDS: [(usize, Wearer); 4] =
+    [(50, Wearer::Person), (50, Wearer::ServiceAccount), (1000, Wearer::Person), (1000, Wearer::ServiceAccount)];
+
+/// Requests that open connections and fill caches before anything is timed.
+const WARM_UP: usize = 32;
+const SINGLES: usize = 100;
+/// Requests at once, if there are GPUs for them.
+const BURST: usize = 1000;
+
+pub(crate) async fn measure(
+    table: &mut Table,
+    plane: &ControlPlane,
+    (machines, wearer): (usize, Wearer),
+) -> Result<()> {
+    let society = Society::install(plane, wearer).await?;
+    society.join(machines).await?;
+    let bare = society.bare_writes().await?;
+    let (their_times, their_rate) = run(&Scheduler::start(plane, society.admin(), machines).await?, machines).await?;
+    let _operator = Operator::at_rest(plane, &society).await?;
+    let (times, rate) = run(&society, machines).await?;
+
+    // The binding, its finalizer, record and status; then a role and its binding.
+    let (who, writes) = match wearer {
+        Wearer::Person => ("people", 4.0),
+        Wearer::ServiceAccount => ("service accounts", 6.0),
+    };
+    let peer = |figure: String| format!("kube-scheduler {figure}");
+    let title = format!("Active per second, {machines} machines, {who}");
+    table.beside(&title, format!("{rate:.0}/s"), peer(format!("{their_rate:.0}/s")));
+    table.at_least("  times kube-scheduler", 3.0, rate / their_rate, "x", String::new());
+    let baseline = format!("{bare:.0} bare writes/s, {writes} writes for a binding");
+    table.at_least("  share of the bare write rate", 50.0, 100.0 * rate * writes / bare, "%", baseline);
+    let quantile = |times: &Sample, share| format!("{:.1} ms", times.quantile(share));
+    table.beside("  created -> Active, median", quantile(&times, 0.5), peer(quantile(&their_times, 0.5)));
+    table.at_most("  created -> Active, p99", 1000.0, times.quantile(0.99), "ms", peer(quantile(&their_times, 0.99)));
+    Ok(())
+}
+
+async fn run(workload: &impl Workload, machines: usize) -> Result<(Sample, f64)> {
+    burst(workload, WARM_UP).await?;
+    let free = machines * GPUS - WARM_UP - SINGLES;
+    Ok((singles(workload, SINGLES).await?, burst(workload, free.min(BURST)).await?))
+}
