@@ -98,14 +98,15 @@ impl ApiServer {
 
     /// Writes an object and returns the API server's new version of it.
     pub async fn write<T: DeserializeOwned>(&self, how: Write, path: &str, object: &Value) -> Result<T, Failure> {
-        let (verb, method, content_type) = match how {
-            Write::Apply => ("apply", Method::PATCH, "application/apply-patch+yaml"),
-            Write::Merge => ("merge", Method::PATCH, "application/merge-patch+json"),
-            Write::Replace => ("replace", Method::PUT, "application/json"),
+        let (verb, method, content_type, validation) = match how {
+            // An apply refuses unknown fields in any case. Validation would parse it a second time, to find duplicate keys.
+            Write::Apply => ("apply", Method::PATCH, "application/apply-patch+yaml", "Ignore"),
+            Write::Merge => ("merge", Method::PATCH, "application/merge-patch+json", "Strict"),
+            Write::Replace => ("replace", Method::PUT, "application/json", "Strict"),
         };
         let request = http::Request::builder()
             .method(method)
-            .uri(format!("{path}?fieldManager={FIELD_MANAGER}&fieldValidation=Strict"))
+            .uri(format!("{path}?fieldManager={FIELD_MANAGER}&fieldValidation={validation}"))
             .header(header::CONTENT_TYPE, content_type)
             .body(Body::from(object.to_string().into_bytes()))?;
         self.counted(verb, self.json(request)).await

@@ -1,6 +1,7 @@
 //! The rules of hats: who may wear which hat, when, and on which node. No I/O and no clock: the time is an argument.
 //!
 //! * [`decide`](decide()) returns the actions for a [`World`] at a [`Moment`]. The operator, dry runs and clusters in a folder all use it.
+//! * [`batches`] says which of them can be carried out side by side.
 //! * [`World::apply`] applies an action after it was carried out.
 //! * [`throttles`] has the rules for requests, [`placement`] the choice of nodes, [`lifecycle`] the transitions.
 //!
@@ -8,6 +9,7 @@
 
 pub mod action;
 pub mod authority;
+pub mod batches;
 pub mod conflicts;
 pub mod decide;
 pub mod explain;

@@ -20,6 +20,10 @@ spec:
         operations: [CREATE, UPDATE]
         resources: [hatbindings]
         scope: "*"
+  # Most bindings have none, and each expression costs the API server time.
+  matchConditions:
+    - name: has-cosignatures
+      expression: has(object.spec.cosignedBy)
   variables:
     - name: trustDomain
       expression: params.spec.?trustDomain.orValue('cluster.local')

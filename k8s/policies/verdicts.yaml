@@ -18,6 +18,10 @@ spec:
         operations: [CREATE, UPDATE]
         resources: [hatbindings]
         scope: "*"
+  # Most bindings have none, and each expression costs the API server time.
+  matchConditions:
+    - name: has-verdicts
+      expression: has(object.spec.verdicts)
   variables:
     - name: trustDomain
       expression: params.spec.?trustDomain.orValue('cluster.local')

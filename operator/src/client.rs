@@ -10,6 +10,7 @@ use hatrack_client::{Credentials, Source};
 use http::{Method, Request, Response, StatusCode};
 use hyper_timeout::TimeoutConnector;
 use kube::Client;
+use kube::api::PatchParams;
 use kube::client::{Body, ClientBuilder, ConfigExt};
 use tower::{BoxError, Service};
 
@@ -30,6 +31,11 @@ pub fn client(api: &Api, requests: Requests) -> Client {
     });
     let connection = Connection { credentials: Arc::new(credentials), timeout: api.request_timeout.get(), requests };
     ClientBuilder::new(connection, SYSTEM_NAMESPACE).build()
+}
+
+/// A server-side apply. It refuses unknown fields in any case; validation would parse the object a second time, to find duplicate keys.
+pub fn apply(field_manager: &str) -> PatchParams {
+    PatchParams::apply(field_manager).force().validation_ignore()
 }
 
 #[derive(Clone)]

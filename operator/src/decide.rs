@@ -4,7 +4,7 @@
 //! * Output: writes to the API server; [`Progress`].
 //!
 //! The rules are asked when the cache has changed, when something is due, and when the wall clock was set. The resulting actions are carried out
-//! in order, and side by side if they are independent ([`mod@batches`]). If one fails, the rest of the plan is dropped and the rules are asked
+//! in order, and side by side if they are independent ([`batches`]). If one fails, the rest of the plan is dropped and the rules are asked
 //! again. After a conflict, the object is read first.
 //!
 //! **Rejected writes** do not stop the operator. If the API server rejects a write permanently, or the object changes each time before it can be
@@ -15,12 +15,13 @@
 //! * A grant, the status of a hat or policy, and the deletion of a record are tried again later. Nothing depends on them.
 
 mod act;
-mod batches;
+mod counts;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
+use hatrack_hats::batches::{Lane, batches};
 use hatrack_hats::{Action, Moment, Plan, decide};
 use hatrack_service::backoff::ExponentialBackoff;
 use hatrack_service::clock::since_boot;
@@ -30,7 +31,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use self::act::{ActionError, Actor, Done};
-use self::batches::{Lane, batches};
+use self::counts::Counts;
 use crate::api_error::ApiError;
 use crate::canary::FenceStatus;
 use crate::clock::{Alarm, now};
@@ -59,6 +60,7 @@ pub struct Decider {
     /// Conflicts of each object since the last plan that was carried out.
     conflicts: BTreeMap<Subject, u32>,
     skip_time: Duration,
+    counts: Counts,
     failures: FailureLog,
 }
 
@@ -73,8 +75,9 @@ enum Subject {
     Record(String),
 }
 
-/// Limit of concurrent requests. The API server stores simultaneous writes together.
-const MAX_REQUESTS: usize = 16;
+/// Limit of concurrent requests. The API server stores simultaneous writes together. Its default priority level has 49 seats, which the
+/// operator shares with people.
+const MAX_REQUESTS: usize = 32;
 
 /// The result of a lane.
 #[derive(Default)]
@@ -122,6 +125,7 @@ impl Decider {
             skipped: BTreeMap::new(),
             conflicts: BTreeMap::new(),
             skip_time: config.requests.set_aside.get(),
+            counts: Counts::default(),
             failures: FailureLog::default(),
         })
     }
@@ -181,10 +185,11 @@ impl Decider {
         let (world, now) = (self.cache.world(), now());
         let actor = self.actor.for_world(world.clone());
         let began = since_boot();
-        let plan = spawn_blocking(move || decide(&world, now)).await?;
-        let Plan { actions, wake_at, questions, outlook } = plan;
+        let (plan, world) = spawn_blocking(move || (decide(&world, now), world)).await?;
+        let Plan { mut actions, wake_at, questions, outlook } = plan;
         self.decisions.decided(since_boot().saturating_sub(began), questions);
-        let (mut acted, mut left_out) = (0, vec![]);
+        let (mut acted, mut left_out) = (0, self.counts.defer(&mut actions, &world, since_boot()));
+        drop(world);
         for batch in batches(actions) {
             let lanes = stream::iter(batch).map(|lane| self.run_lane(&actor, lane)).buffer_unordered(MAX_REQUESTS);
             let mut stops = vec![];
@@ -302,10 +307,10 @@ impl Decider {
 
     /// Waits until there is something to decide.
     async fn wait(&mut self, decided: u64, wake_at: Option<Moment>) {
-        let skipped = self.skipped.values().min().map(|until| until.saturating_sub(since_boot()));
+        let due = self.skipped.values().copied().chain(self.counts.due()).min();
         let retry = async {
-            match skipped {
-                Some(left) => sleep(left).await,
+            match due {
+                Some(due) => sleep(due.saturating_sub(since_boot())).await,
                 None => std::future::pending().await,
             }
         };

@@ -23,7 +23,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use crate::api_error::{ApiError, Reason, with_timeout};
 use crate::config::BackoffLimits;
 use crate::context::Context;
-use crate::observe::{Cache, ClusterState, list_and_watch};
+use crate::observe::{Cache, ClusterState, list_and_watch, next_scan};
 
 /// Prefix of the labels. No other program sets labels with this prefix.
 pub const PREFIX: &str = "hat.node-restriction.kubernetes.io/";
@@ -80,7 +80,7 @@ impl Labeller {
             if failure.is_none() {
                 let next = self.skipped.values().min().copied();
                 tokio::select! {
-                    changed = changes.changed() => if changed.is_err() { return },
+                    changed = next_scan(&mut changes) => if changed.is_err() { return },
                     event = events.next() => match event {
                         Some(Ok(event)) => self.apply(event),
                         Some(Err(error)) => failure = Some(error.into()),

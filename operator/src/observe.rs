@@ -27,7 +27,8 @@ use kube::{Api, Client};
 use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
 
-pub use self::cache::{Cache, ClusterState};
+pub use self::cache::{Cache, ClusterState, next_scan};
+pub use self::grants::{GrantPart, Known};
 pub use self::kinds::{Cached, Writable};
 pub use self::list_watch::list_and_watch;
 use self::reflector::{Outage, Reflector};

@@ -14,11 +14,12 @@ use hatrack_service::log::FailureLog;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::Api;
-use kube::api::{Patch, PatchParams};
+use kube::api::Patch;
 use serde_json::json;
 use tokio::time::{sleep, timeout};
 
 use crate::api_error::{ApiError, Reason, with_timeout};
+use crate::client::apply;
 use crate::clock::now;
 use crate::config::BackoffLimits;
 use crate::context::Context;
@@ -96,7 +97,7 @@ impl ConditionWriter {
             "apiVersion": format!("{GROUP}/{VERSION}"), "kind": "ClusterNode", "metadata": {"name": name},
             "status": {"conditions": wanted},
         });
-        let params = PatchParams::apply(FIELD_MANAGER).force();
+        let params = apply(FIELD_MANAGER);
         match with_timeout(self.timeout, self.nodes.patch_status(&name, &params, &Patch::Apply(object))).await {
             Ok(node) => {
                 self.cache.update_own(|state| _ = node.observe(state, now().steady));

@@ -21,7 +21,7 @@ use crate::config::BackoffLimits;
 use crate::context::Context;
 use crate::leader::Leadership;
 use crate::metrics::Revocations;
-use crate::observe::{Cache, list_and_watch};
+use crate::observe::{Cache, list_and_watch, next_scan};
 
 /// UIDs of the nodes' ClusterRoleBindings, by name.
 type Bindings = BTreeMap<String, String>;
@@ -72,7 +72,7 @@ impl Revoker {
             let mut failure = self.revoke().await.err();
             let again = failure.is_some().then(|| backoff.next_delay());
             tokio::select! {
-                changed = changes.changed() => if changed.is_err() { return },
+                changed = next_scan(&mut changes) => if changed.is_err() { return },
                 event = events.next() => match event {
                     Some(Ok(event)) => self.apply(event),
                     Some(Err(error)) => {

@@ -1,6 +1,7 @@
 //! An operator that crashes, with late and repeated events and interrupted plans.
 
 use fastrand::Rng;
+use hatrack_hats::batches::batches;
 use hatrack_hats::throttles::Rules;
 use hatrack_hats::{Action, Moment, Plan, World, decide_by};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -85,7 +86,7 @@ impl Operator {
         }
         let is_all = self.listen(cluster, rng);
         let plan = self.decide(cluster.now);
-        for action in &plan.actions {
+        for action in &interleaved(&plan, rng) {
             match rng.u32(0..100) {
                 // A crash before the write, a rejected write, and a crash after the write.
                 0 => {
@@ -217,6 +218,19 @@ impl Operator {
         world.apply(action, steady);
         Ok(())
     }
+}
+
+/// The actions in an order in which they can reach the API server, when the lanes of each batch run side by side.
+fn interleaved(plan: &Plan, rng: &mut Rng) -> Vec<Action> {
+    let mut actions = vec![];
+    for mut lanes in batches(plan.actions.clone()) {
+        while !lanes.is_empty() {
+            let lane = rng.usize(..lanes.len());
+            actions.push(lanes[lane].remove(0));
+            lanes.retain(|lane| !lane.is_empty());
+        }
+    }
+    actions
 }
 
 fn observe(world: &mut World, event: Event, cluster: &Cluster) {

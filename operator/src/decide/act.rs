@@ -17,15 +17,17 @@ use hatrack_service::clock::since_boot;
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, Role, RoleBinding};
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions};
 use kube::core::NamespaceResourceScope;
-use kube::{Api, Client, Resource};
+use kube::{Api, Client, Resource, ResourceExt};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use crate::api_error::{ApiError, Reason, with_timeout};
 use crate::canary::FenceStatus;
+use crate::client::apply;
 use crate::context::Context;
-use crate::observe::{Cache, Cached, ClusterState, Writable};
+use crate::observe::{Cache, Cached, ClusterState, GrantPart, Known, Writable};
 
 /// Field manager in `metadata.managedFields`.
 const FIELD_MANAGER: &str = "hatrack-operator";
@@ -182,7 +184,7 @@ impl Actor {
         let mut object = identity(known);
         object["metadata"]["resourceVersion"] = json!(known.meta().resource_version);
         object["status"] = status.clone();
-        let params = PatchParams::apply(FIELD_MANAGER).force();
+        let params = apply(FIELD_MANAGER);
         let written = with_timeout(self.timeout, api.patch_status(&name, &params, &Patch::Apply(object))).await;
         let stored = self.stored_or_refresh(written, known, &api).await?;
         self.applied_with_object(action, stored);
@@ -231,7 +233,7 @@ impl Actor {
         // Without the UID, the apply would create a deleted binding again.
         object["metadata"]["uid"] = json!(uid);
         object["metadata"]["finalizers"] = json!([FINALIZER]);
-        let params = PatchParams::apply(FIELD_MANAGER).force();
+        let params = apply(FIELD_MANAGER);
         let name = known.metadata.name.clone().unwrap_or_default();
         let written = with_timeout(self.timeout, api.patch(&name, &params, &Patch::Apply(object))).await;
         let stored = self.stored_or_refresh(written, &known, &api).await?;
@@ -326,12 +328,12 @@ impl Actor {
         let client = self.client.clone();
         match &grant.scope {
             Scope::Cluster => {
-                self.apply_part::<ClusterRole>(&Api::all(client.clone()), &role("ClusterRole", grant)).await?;
-                self.apply_part::<ClusterRoleBinding>(&Api::all(client), &role_binding("ClusterRole", grant)).await?;
+                self.write_part::<ClusterRole>(&Api::all(client.clone()), role("ClusterRole", grant)).await?;
+                self.write_part::<ClusterRoleBinding>(&Api::all(client), role_binding("ClusterRole", grant)).await?;
             }
             Scope::Namespace(namespace) => {
-                self.apply_part(&self.namespaced::<Role>(namespace), &role("Role", grant)).await?;
-                self.apply_part(&self.namespaced::<RoleBinding>(namespace), &role_binding("Role", grant)).await?;
+                self.write_part(&self.namespaced::<Role>(namespace), role("Role", grant)).await?;
+                self.write_part(&self.namespaced::<RoleBinding>(namespace), role_binding("Role", grant)).await?;
             }
         }
         self.state().world.apply(action, since_boot());
@@ -346,14 +348,28 @@ impl Actor {
         Api::namespaced(self.client.clone(), namespace)
     }
 
-    /// Applies a role or binding. If the watch has brought a newer version before, that one remains in the cache.
-    async fn apply_part<K>(&self, api: &Api<K>, object: &Value) -> Result<(), ActionError>
+    /// Writes a role or binding, unless it is as wanted. If the watch has brought a newer version before, that one remains in the cache.
+    async fn write_part<K>(&self, api: &Api<K>, object: Value) -> Result<(), ActionError>
     where
-        K: Cached + Clone + DeserializeOwned + Debug,
+        K: Cached + GrantPart + Clone + Serialize + DeserializeOwned + Debug,
     {
-        let name = object["metadata"]["name"].as_str().unwrap_or_default();
-        let params = PatchParams::apply(FIELD_MANAGER).force();
-        let stored = with_timeout(self.timeout, api.patch(name, &params, &Patch::Apply(object))).await?;
+        let part: K = serde_json::from_value(object).map_err(|error| ApiError::from(kube::Error::SerdeError(error)))?;
+        let overwrite = || async {
+            with_timeout(self.timeout, api.patch(&part.name_any(), &apply(FIELD_MANAGER), &Patch::Apply(&part))).await
+        };
+        let known = self.cache.subscribe().borrow().grant_parts.compare(&part);
+        let stored = match known {
+            Known::Same => return Ok(()),
+            Known::Different => overwrite().await?,
+            // A create costs the API server less than an apply.
+            Known::Missing => {
+                let params = PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
+                match with_timeout(self.timeout, api.create(&params, &part)).await {
+                    Err(failure) if failure.reason() == Reason::AlreadyExists => overwrite().await?,
+                    created => created?,
+                }
+            }
+        };
         self.cache.update_own(|state| {
             if !state.is_past(&stored) {
                 stored.observe(state, since_boot());

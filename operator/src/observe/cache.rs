@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use hatrack_hats::{Periods, World};
 use tokio::sync::watch;
@@ -156,4 +157,13 @@ impl Cache {
             }
         });
     }
+}
+
+/// Pause of the tasks that look at every node after a change. Each write of the operator is a change.
+const SCAN_PAUSE: Duration = Duration::from_millis(100);
+
+/// Waits for a change, but at least for [`SCAN_PAUSE`].
+pub async fn next_scan(changes: &mut watch::Receiver<ClusterState>) -> Result<(), watch::error::RecvError> {
+    tokio::time::sleep(SCAN_PAUSE).await;
+    changes.changed().await
 }

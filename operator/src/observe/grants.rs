@@ -96,7 +96,29 @@ fn subject_of(name: &str, role: &RoleRef, subjects: &[Subject]) -> ServiceAccoun
     }
 }
 
+/// How the cached role or binding compares with a wanted one.
+pub enum Known {
+    Missing,
+    Different,
+    Same,
+}
+
 impl GrantParts {
+    pub fn compare<H: GrantPart>(&self, wanted: &H) -> Known {
+        let is_same = self.0.get(&GrantPart::key(wanted)).and_then(|grant| {
+            Some(if H::IS_ROLE {
+                *grant.rules.as_ref()? == wanted.rules()
+            } else {
+                *grant.subject.as_ref()? == wanted.subject()
+            })
+        });
+        match is_same {
+            None => Known::Missing,
+            Some(false) => Known::Different,
+            Some(true) => Known::Same,
+        }
+    }
+
     /// Adds a role or binding. Returns whether that changes the grant.
     pub fn insert<H: GrantPart>(&mut self, part: &H, world: &mut World) -> bool {
         if hat_of_role_name(&part.name_any()).is_none() {

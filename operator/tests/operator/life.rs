@@ -1,5 +1,6 @@
 //! The life of a request: it waits, is granted and ends, with one record for each transition.
 
+use hatrack_api::access::OPERATOR_USER;
 use hatrack_api::hat_binding::Phase;
 use hatrack_api::hat_swap::SwapEvent;
 use hatrack_api::{Hat, HatBinding, HatPolicy};
@@ -35,6 +36,25 @@ async fn hat_passes_to_the_next_wearer_after_its_term() {
         (throttled.spec.event, throttled.spec.throttle_name.as_deref()),
         (SwapEvent::Throttled, Some("maxWearers"))
     );
+}
+
+#[tokio::test]
+async fn each_fact_of_a_binding_is_written_once() {
+    let (bench, cluster) = Bench::with_cluster().await;
+    let authority = json!({"rules": [{"verbs": ["get", "delete"], "resources": ["pods"]}]});
+    let hat = bench.hat(json!({"authority": authority, "throttles": {"warmupSeconds": 2}})).await;
+    let binding = bench.ask(&hat, "ann").await;
+    let user = format!("system:serviceaccount:{}:ann", bench.namespace);
+    bench.allowed(&user, &json!({"namespace": bench.namespace, "verb": "delete", "resource": "pods"}), true).await;
+    bench.release(&binding).await;
+    gone(&bench.bindings(), &binding.name_any()).await;
+    let (requests, own) = (cluster.plane.requests_of(OPERATOR_USER).unwrap(), format!("/{}/", bench.namespace));
+    let verbs = |resource: &str| {
+        let written = requests.iter().filter(|request| request.status < 300 && request.uri.contains(&own));
+        written.filter(|request| request.resource == resource).map(|request| request.verb.as_str()).collect::<Vec<_>>()
+    };
+    assert_eq!(verbs("rolebindings"), ["create", "delete"], "the end of the warmup changes the role alone");
+    assert_eq!(verbs("hatbindings/status").len(), bench.records(&binding).await.0.len());
 }
 
 #[tokio::test]

@@ -141,7 +141,7 @@ async fn grant_changed_before_the_answer_to_its_creation_is_restored() {
     let proxy = FaultProxy::start(&cluster.plane, &cluster.identity()).unwrap();
     let operator = Setup::new(&cluster.kubeconfig(proxy.url())).start(cluster.plane.folder());
     operator.ready().await;
-    proxy.answer_late(Matcher::new(Method::PATCH, "/rolebindings/"), Duration::from_secs(1));
+    proxy.answer_late(Matcher::new(Method::POST, "/rolebindings"), Duration::from_secs(1));
     let roles: Api<RoleBinding> = Api::namespaced(bench.admin.clone(), &bench.namespace);
 
     let hat = bench.hat(json!({})).await;

@@ -9,7 +9,8 @@
 use std::collections::HashMap;
 
 use hatrack_api::hat_swap::SwapEvent;
-use hatrack_hats::Action;
+
+use crate::action::Action;
 
 /// Actions for the same object, in order.
 pub type Lane = Vec<Action>;
@@ -22,9 +23,9 @@ enum Stage {
     /// Records of all other transitions, and of requests that wait.
     On,
     Fence,
-    Assign,
+    /// Hats of nodes, and grants. Both follow from the statuses of the bindings, and not from each other.
+    Effect,
     Withdraw,
-    Grant,
     Ledger,
     End,
     Collect,
@@ -37,9 +38,8 @@ fn stage(action: &Action) -> Option<Stage> {
         Action::Record(swap) if swap.spec.event == SwapEvent::SwapOff => Some(Stage::Off),
         Action::Record(_) => Some(Stage::On),
         Action::Fence { .. } => Some(Stage::Fence),
-        Action::Assign { .. } => Some(Stage::Assign),
+        Action::Assign { .. } | Action::Grant(_) => Some(Stage::Effect),
         Action::Withdraw { .. } => Some(Stage::Withdraw),
-        Action::Grant(_) => Some(Stage::Grant),
         Action::SetHatStatus { .. } | Action::SetPolicyStatus { .. } => Some(Stage::Ledger),
         Action::Unfinalize { .. } | Action::Delete { .. } => Some(Stage::End),
         Action::Collect { .. } => Some(Stage::Collect),
@@ -107,10 +107,10 @@ pub fn batches(actions: Vec<Action>) -> Vec<Vec<Lane>> {
 mod tests {
     use hatrack_api::HatSwap;
     use hatrack_api::hat_binding::HatBindingStatus;
-    use hatrack_hats::authority::Scope;
     use serde_json::json;
 
     use super::*;
+    use crate::types::Scope;
 
     fn finalize(uid: &str) -> Action {
         Action::Finalize { binding: uid.to_owned() }
