@@ -1,6 +1,6 @@
 # The commands that everybody shares. `make test` is what continuous integration runs.
 
-.PHONY: try test crates machines scripts bench package lint setup rust go
+.PHONY: try test crates machines scripts bench pictures package lint setup rust go
 .DEFAULT_GOAL := try
 # Cargo, and what the tests compile, count the cores themselves.
 unexport MAKEFLAGS
@@ -40,6 +40,10 @@ bench: rust go setup
 	HATRACK_AGENT="$${CARGO_TARGET_DIR:-target}/packaged/hatrack-agent" \
 	HATRACK_OPERATOR="$${CARGO_TARGET_DIR:-target}/packaged/hatrack-operator" \
 	HATRACK_CLI="$${CARGO_TARGET_DIR:-target}/release/hatrack" "$${CARGO_TARGET_DIR:-target}/release/hatrack-bench" $(TOPICS)
+
+# The pictures of docs/pictures.md.
+pictures: rust
+	HATRACK_RECORD=1 cargo test --workspace --bin hatrack --test golden the_manual_shows_the
 
 # The Debian package of agent and command line.
 package: rust

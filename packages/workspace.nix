@@ -5,6 +5,7 @@
   lib,
   rustPlatform,
   stdenv,
+  util-linux,
 
   # The package in the workspace. Its binary has the same name.
   crate,
@@ -33,10 +34,11 @@ let
       ../.github
     ]
     ++ [
-      # Tests compare the code with these two pages.
+      # Tests compare the code with these pages.
       (fileset.difference ../docs (
         fileset.unions [
           ../docs/enrollment.md
+          ../docs/pictures.md
           ../docs/transitions.md
         ]
       ))
@@ -70,6 +72,8 @@ rustPlatform.buildRustPackage {
 
   # Tests that need an API server run only in `make test`, because a build has no network to fetch one.
   checkType = "debug";
+  # `script` gives a test its terminal.
+  nativeCheckInputs = [ util-linux ];
   cargoTestFlags = [
     "--package"
     crate

@@ -244,6 +244,22 @@ fn the_graph_is_drawn_as_a_tree_and_as_a_picture() {
     assert!(drawn.status.success() && svg.contains("<svg") && svg.contains("phones&#45;1"), "{svg}");
 }
 
+/// Compares the labels alone: the layout depends on the version of Graphviz.
+#[test]
+fn the_manual_shows_the_graph() {
+    let picture = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/graph.svg");
+    let drawn = String::from_utf8(small().command("graph --cluster lab --svg").output().unwrap().stdout).unwrap();
+    if std::env::var_os("HATRACK_RECORD").is_some() && !drawn.is_empty() {
+        std::fs::write(picture, &drawn).unwrap();
+    }
+    let labels = |svg: &str| {
+        let labels = svg.lines().filter_map(|line| line.strip_suffix("</text>")?.rsplit('>').next());
+        labels.map(str::to_owned).collect::<std::collections::BTreeSet<_>>()
+    };
+    assert!(labels(&drawn).contains("supervises"), "{drawn}");
+    assert_eq!(labels(&std::fs::read_to_string(picture).unwrap()), labels(&drawn), "`make pictures` draws it again");
+}
+
 #[test]
 fn the_graph_is_valid_dot() {
     let mut session = small();

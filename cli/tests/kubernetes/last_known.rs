@@ -3,13 +3,13 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use hatrack_testbed::{FaultProxy, Matcher, Response, unique};
+use hatrack_testbed::{ControlPlane, FaultProxy, Matcher, Response, unique};
 use http::StatusCode;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::process::Command;
 
-use super::{Cluster, Ended, command, root};
+use super::{Cluster, Ended, command, root, run};
 
 /// A user with a cache, whose connection to the API server fails on command.
 pub struct Reader {
@@ -21,12 +21,12 @@ pub struct Reader {
 }
 
 impl Reader {
-    pub async fn start(cluster: &Cluster) -> Self {
-        let admin = cluster.plane.admin_identity().unwrap();
-        let proxy = FaultProxy::start(&cluster.plane, &admin).unwrap();
-        let kubeconfig = cluster.plane.kubeconfig_via(proxy.url(), &admin).unwrap();
+    pub async fn of(plane: &ControlPlane) -> Self {
+        let admin = plane.admin_identity().unwrap();
+        let proxy = FaultProxy::start(plane, &admin).unwrap();
+        let kubeconfig = plane.kubeconfig_via(proxy.url(), &admin).unwrap();
         let (node, machine) = (unique("cli"), hatrack_fixtures::machine("phones-20").unwrap());
-        assert_eq!(cluster.run(&format!("register --name {node} {}", root(&machine))).await.code, 0);
+        assert_eq!(run(&kubeconfig, &format!("register --name {node} {}", root(&machine))).await.code, 0);
         Self { proxy, kubeconfig, cache: tempfile::tempdir().unwrap(), node }
     }
 
@@ -63,7 +63,7 @@ fn refusal(status: StatusCode) -> Response {
 #[tokio::test]
 async fn nodes_are_listed_as_last_seen_while_the_api_server_is_away() {
     let cluster = Cluster::start().await;
-    let reader = Reader::start(&cluster).await;
+    let reader = Reader::of(&cluster.plane).await;
     for fault in ["refused", "stalled", "silent", "overloaded"] {
         let live = reader.run("nodes NODE").await;
         assert!(live.code == 0 && live.stdout.starts_with("NAME"), "{}{}", live.stdout, live.stderr);
@@ -85,7 +85,7 @@ async fn nodes_are_listed_as_last_seen_while_the_api_server_is_away() {
 #[tokio::test]
 async fn programs_get_the_last_known_state_only_if_they_ask_for_it() {
     let cluster = Cluster::start().await;
-    let reader = Reader::start(&cluster).await;
+    let reader = Reader::of(&cluster.plane).await;
     assert_eq!(reader.run("nodes NODE").await.code, 0);
     reader.proxy.refuse_connections().await;
     for format in ["json", "yaml", "name"] {
@@ -106,7 +106,7 @@ async fn programs_get_the_last_known_state_only_if_they_ask_for_it() {
 #[tokio::test]
 async fn every_list_has_a_last_known_state_and_no_decision_uses_it() {
     let cluster = Cluster::start().await;
-    let reader = Reader::start(&cluster).await;
+    let reader = Reader::of(&cluster.plane).await;
     assert_eq!(reader.run("hats").await.code, 0, "it lists all kinds");
     reader.proxy.refuse_connections().await;
     for (line, shown) in [
@@ -130,7 +130,7 @@ async fn every_list_has_a_last_known_state_and_no_decision_uses_it() {
 #[tokio::test]
 async fn who_lost_access_gets_no_old_copy() {
     let cluster = Cluster::start().await;
-    let reader = Reader::start(&cluster).await;
+    let reader = Reader::of(&cluster.plane).await;
     for status in [StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN] {
         assert_eq!(reader.run("nodes NODE").await.code, 0);
         reader.proxy.answer(Matcher::path("clusternodes"), refusal(status), 1);
@@ -148,7 +148,7 @@ async fn who_lost_access_gets_no_old_copy() {
 #[tokio::test]
 async fn another_user_and_another_cluster_at_the_same_address_have_no_copy() {
     let cluster = Cluster::start().await;
-    let reader = Reader::start(&cluster).await;
+    let reader = Reader::of(&cluster.plane).await;
     assert_eq!(reader.run("nodes NODE").await.code, 0);
     reader.proxy.refuse_connections().await;
     let other = cluster.plane.admin_identity().unwrap();
@@ -166,7 +166,7 @@ async fn another_user_and_another_cluster_at_the_same_address_have_no_copy() {
 #[tokio::test]
 async fn a_full_disk_fails_no_list() {
     let cluster = Cluster::start().await;
-    let reader = Reader::start(&cluster).await;
+    let reader = Reader::of(&cluster.plane).await;
     let script = format!("trap '' XFSZ; ulimit -f 0; exec {} nodes {}", env!("CARGO_BIN_EXE_hatrack"), reader.node);
     let mut limited = Command::new("sh");
     limited.args(["-c", &script]).env("KUBECONFIG", &reader.kubeconfig).env("XDG_CACHE_HOME", reader.cache.path());

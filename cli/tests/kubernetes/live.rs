@@ -2,14 +2,14 @@
 
 use std::process::Stdio;
 
-use hatrack_testbed::{Matcher, Response};
+use hatrack_testbed::{ControlPlane, Matcher, Options, Response};
 use http::StatusCode;
 use rmcp::ServiceExt;
 use rmcp::model::CallToolRequestParams;
 use serde_json::{Value, json};
 
 use super::last_known::Reader;
-use super::{Cluster, PATIENCE, Watching, set_ready};
+use super::{Cluster, MANIFESTS, PATIENCE, Watching, set_ready};
 
 fn top(reader: &Reader) -> Watching {
     Watching::start(reader.command("top --plain"))
@@ -18,7 +18,7 @@ fn top(reader: &Reader) -> Watching {
 #[tokio::test]
 async fn top_shows_what_it_knows_and_goes_on_when_the_api_server_is_back() {
     let cluster = Cluster::start().await;
-    let reader = Reader::start(&cluster).await;
+    let reader = Reader::of(&cluster.plane).await;
     let mut top = top(&reader);
     assert!(top.line("LIVE").await.contains("nodes ready"));
     for (fault, state) in [("cut", "True"), ("stalled", "False")] {
@@ -35,9 +35,31 @@ async fn top_shows_what_it_knows_and_goes_on_when_the_api_server_is_back() {
 }
 
 #[tokio::test]
+async fn top_and_the_copy_follow_a_cluster_back_to_its_backup() {
+    let plane = ControlPlane::private(Options::default()).await.unwrap();
+    plane.install(MANIFESTS.as_ref()).await.unwrap();
+    let backup = plane.back_up().await.unwrap();
+    let reader = Reader::of(&plane).await;
+    assert!(reader.run("nodes").await.stdout.contains(&reader.node));
+    let mut top = top(&reader);
+    assert!(top.line("LIVE").await.contains("0/1 nodes"));
+
+    plane.restore(&backup).await.unwrap();
+    assert!(top.line(&reader.node).await.ends_with("deleted"));
+    // Its version may be lower than one that `top` has seen.
+    let later = Reader::of(&plane).await.node;
+    top.line(&later).await;
+    drop(top);
+    assert_eq!(reader.run("nodes").await.code, 0);
+    reader.proxy.refuse_connections().await;
+    let old = reader.run("nodes").await.stdout;
+    assert!(old.contains(&later) && !old.contains(&reader.node), "{old}");
+}
+
+#[tokio::test]
 async fn top_starts_with_the_last_known_state() {
     let cluster = Cluster::start().await;
-    let reader = Reader::start(&cluster).await;
+    let reader = Reader::of(&cluster.plane).await;
     assert_eq!(reader.run("hats").await.code, 0, "it keeps all lists");
     reader.proxy.refuse_connections().await;
     let mut top = top(&reader);
@@ -49,7 +71,7 @@ async fn top_starts_with_the_last_known_state() {
 #[tokio::test]
 async fn top_shows_nothing_that_the_user_may_no_longer_read() {
     let cluster = Cluster::start().await;
-    let reader = Reader::start(&cluster).await;
+    let reader = Reader::of(&cluster.plane).await;
     assert_eq!(reader.run("hats").await.code, 0, "it keeps all lists");
     let refusal = Response::failure(StatusCode::FORBIDDEN, "Forbidden", "a test says so");
     reader.proxy.answer(Matcher::path("clusternodes"), refusal, usize::MAX);
@@ -60,7 +82,7 @@ async fn top_shows_nothing_that_the_user_may_no_longer_read() {
 #[tokio::test]
 async fn an_agent_sees_the_last_known_state_and_can_change_nothing_meanwhile() {
     let cluster = Cluster::start().await;
-    let reader = Reader::start(&cluster).await;
+    let reader = Reader::of(&cluster.plane).await;
     assert_eq!(reader.run("hats").await.code, 0, "it keeps all lists");
     reader.proxy.refuse_connections().await;
     let mut server = reader.command("mcp --write").stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();

@@ -159,7 +159,7 @@ fn the_screen_fits_every_terminal() {
 /// `HATRACK_RECORD=1` writes the screen to the page.
 #[test]
 fn the_manual_shows_the_screen() {
-    let page = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/top.md");
+    let page = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/pictures.md");
     let text = std::fs::read_to_string(&page).unwrap();
     let screen = screen(&picture(), &Look::default(), (80, 24));
     let lines = screen.lines().map(|line| format!("    {line}").trim_end().to_owned() + "\n");
@@ -172,7 +172,7 @@ fn the_manual_shows_the_screen() {
     } else {
         assert!(
             text.contains(&picture),
-            "docs/top.md shows another screen; HATRACK_RECORD=1 writes this one:\n{picture}"
+            "docs/pictures.md shows another screen; `make pictures` writes this one:\n{picture}"
         );
     }
 }
