@@ -17,6 +17,9 @@ test: rust go setup lint
 	cargo test --workspace --no-run --test machine
 	$(MAKE) --jobs=2 --keep-going machines crates scripts
 
+# The servers of the control plane collect their garbage less often.
+crates machines: export GOGC = 300
+
 crates: rust go setup
 	cargo test --workspace --no-fail-fast
 

@@ -41,8 +41,7 @@ struct Cluster {
 
 impl Cluster {
     async fn start() -> Self {
-        let plane = ControlPlane::shared().await.unwrap();
-        plane.install(Path::new(MANIFESTS)).await.unwrap();
+        let plane = ControlPlane::with_hatrack().await.unwrap();
         let nodes = Api::all(plane.admin().await.unwrap());
         let nodes_as_operator = Api::all(plane.operator().await.unwrap());
         let kubeconfig = plane.kubeconfig_for(&plane.admin_identity().unwrap()).unwrap();

@@ -1,7 +1,6 @@
 //! A described machine and its node in the shared control plane.
 
 use std::fmt::Debug;
-use std::path::Path;
 use std::sync::Arc;
 
 use futures::{StreamExt, TryStreamExt};
@@ -37,8 +36,7 @@ pub struct Bench {
 impl Bench {
     /// Enrolls a machine like `fixture`, under a unique name, in the control plane that all tests share.
     pub async fn new(fixture: &str) -> Self {
-        let plane = ControlPlane::shared().await.unwrap();
-        plane.install(Path::new(MANIFESTS)).await.unwrap();
+        let plane = ControlPlane::with_hatrack().await.unwrap();
         let bench = Self::without_access(plane, fixture).await;
         bench.allow(&bench.name, &bench.identity).await;
         bench

@@ -2,7 +2,6 @@
 //! requests; the operator's tests cover its approval.
 
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use hatrack_api::access::node_role_name;
@@ -29,15 +28,14 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Duration, sleep};
 
 use crate::clock::{WallClock, skewed};
-use crate::cluster::{Bench, MANIFESTS};
+use crate::cluster::Bench;
 use crate::program::Setup;
 
 const MACHINE: &str = "server-8gpu";
 
 /// A machine with nothing but a token file; and its token.
 async fn machine_with_a_token() -> (Bench, BootstrapToken) {
-    let plane = ControlPlane::shared().await.unwrap();
-    plane.install(Path::new(MANIFESTS)).await.unwrap();
+    let plane = ControlPlane::with_hatrack().await.unwrap();
     let bench = Bench::without_access(plane, MACHINE).await;
     bench.plane.publish_cluster_info().await.unwrap();
     let token = bench.plane.bootstrap_token(&groups(&bench.name, Class::Worker)).await.unwrap();

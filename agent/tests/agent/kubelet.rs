@@ -13,7 +13,7 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, Command};
 use tokio::time::Duration;
 
-use crate::cluster::{Bench, MANIFESTS};
+use crate::cluster::Bench;
 use crate::enrollment::{cluster_is_made_anew, decide, kept_file, request};
 use crate::program::PROGRAM;
 
@@ -33,8 +33,7 @@ struct Worker {
 
 impl Worker {
     async fn without_a_kubelet() -> Self {
-        let plane = ControlPlane::shared().await.unwrap();
-        plane.install(Path::new(MANIFESTS)).await.unwrap();
+        let plane = ControlPlane::with_hatrack().await.unwrap();
         let bench = Bench::without_access(plane, "server-8gpu").await;
         let folder = bench.setup().folder;
         std::fs::create_dir(folder.join("state")).unwrap();

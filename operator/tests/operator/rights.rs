@@ -62,13 +62,16 @@ fn granted() -> BTreeSet<String> {
     granted
 }
 
-/// Causes one conflict for each kind that the operator reads again after a conflict.
-fn overtake(proxy: &FaultProxy) {
+/// Causes one conflict for each kind that the operator reads again, or overwrites, after a conflict.
+fn overtake(proxy: &FaultProxy, namespace: &str) {
     let conflict = |reason: &str| Response::failure(StatusCode::CONFLICT, reason, "somebody else was faster");
     for kind in ["clusternodes", "hats", "hatpolicies", "hatbindings"] {
         proxy.answer(Matcher::new(Method::PATCH, format!("/{kind}/")), conflict("Conflict"), 1);
     }
-    proxy.answer(Matcher::new(Method::POST, "/hatswaps"), conflict("AlreadyExists"), 1);
+    let (roles, bindings) = (format!("{namespace}/roles"), format!("{namespace}/rolebindings"));
+    for path in ["hatswaps", "clusterroles", "clusterrolebindings", &roles, &bindings] {
+        proxy.answer(Matcher::new(Method::POST, format!("/{path}")), conflict("AlreadyExists"), 1);
+    }
 }
 
 #[tokio::test]
@@ -86,7 +89,7 @@ async fn operator_uses_exactly_its_permissions() {
     let model = unique("model");
     let machine = Machine::join(&bench.admin, json!([gpu("gpu-0", &model, "24Gi")])).await;
     machine.readiness("True", "LeaseRenewed").await;
-    overtake(&proxy);
+    overtake(&proxy, &bench.namespace);
     let node: Node = serde_json::from_value(json!({"metadata": {"name": machine.name}})).unwrap();
     Api::all(bench.admin.clone()).create(&PostParams::default(), &node).await.unwrap();
     let selector = format!("device.attributes.model == '{model}'");

@@ -4,7 +4,6 @@
 
 pub mod caller;
 
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,10 +20,7 @@ use serde_json::{Value, json};
 
 /// The shared control plane with everything in `k8s/` applied.
 pub async fn installed() -> Arc<ControlPlane> {
-    let plane = ControlPlane::shared().await.unwrap();
-    let manifests = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../k8s");
-    plane.install(&manifests).await.unwrap();
-    plane
+    ControlPlane::with_hatrack().await.unwrap()
 }
 
 /// A client of the operator that RBAC refuses nothing.

@@ -49,9 +49,10 @@ fn key(image: &Image, accelerator: Accelerator) -> Result<String> {
     let version = version.context("cannot start qemu-system-x86_64")?.stdout;
     let processor = match accelerator {
         Accelerator::Kvm => std::fs::read_to_string("/proc/cpuinfo").context("cannot read the processor's features")?,
-        Accelerator::Emulation => format!("flags {}", accelerator.model()),
+        Accelerator::Emulation => String::new(),
     };
     let features: String = processor.lines().filter(|line| line.starts_with("flags")).take(1).collect();
-    let parts = [image.key.as_bytes(), &version, accelerator.option().as_bytes(), features.as_bytes()];
+    let (option, model) = (accelerator.option(), accelerator.model());
+    let parts = [image.key.as_bytes(), &version, option.as_bytes(), model.as_bytes(), features.as_bytes()];
     Ok(fingerprint(parts.into_iter().chain(SOURCES.map(str::as_bytes))))
 }

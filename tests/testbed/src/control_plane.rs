@@ -49,6 +49,17 @@ impl ControlPlane {
         shared.await.clone().map_err(Error::Shared)
     }
 
+    /// The shared control plane with everything in `k8s/`, which is applied once in each process.
+    ///
+    /// # Errors
+    /// As [`ControlPlane::shared`] and [`ControlPlane::install`].
+    pub async fn with_hatrack() -> Result<Arc<Self>> {
+        static INSTALLED: OnceCell<()> = OnceCell::const_new();
+        let plane = Self::shared().await?;
+        INSTALLED.get_or_try_init(|| plane.install(concat!(env!("CARGO_MANIFEST_DIR"), "/../../k8s").as_ref())).await?;
+        Ok(plane)
+    }
+
     /// A control plane of its own, for tests that kill, stop or configure servers. It ends when
     /// the value is dropped, and also when the process is killed.
     ///

@@ -2,7 +2,6 @@
 
 use std::fmt::Debug;
 use std::ops::Deref;
-use std::path::Path;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,8 +34,7 @@ pub struct Cluster {
 impl Cluster {
     /// The control plane that all tests share.
     pub async fn shared() -> Self {
-        let plane = ControlPlane::shared().await.unwrap();
-        plane.install(Path::new(MANIFESTS)).await.unwrap();
+        let plane = ControlPlane::with_hatrack().await.unwrap();
         Self::of(Arc::new(plane)).await
     }
 
