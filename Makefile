@@ -37,12 +37,9 @@ scripts: rust go setup
 
 # What hatrack costs, beside its targets. Root is needed for uevents. TOPICS=--help lists what can be measured alone.
 bench: rust go setup
-	cargo build --profile packaged --package hatrack-agent --package hatrack-operator
-	cargo build --release --package hatrack --package hatrack-bench
-	ulimit -n "$$(ulimit -Hn)" && \
-	HATRACK_AGENT="$${CARGO_TARGET_DIR:-target}/packaged/hatrack-agent" \
-	HATRACK_OPERATOR="$${CARGO_TARGET_DIR:-target}/packaged/hatrack-operator" \
-	HATRACK_CLI="$${CARGO_TARGET_DIR:-target}/release/hatrack" "$${CARGO_TARGET_DIR:-target}/release/hatrack-bench" $(TOPICS)
+	cargo build --profile packaged --package hatrack --package hatrack-agent --package hatrack-operator --package hatrack-bench
+	ulimit -n "$$(ulimit -Hn)" && built="$${CARGO_TARGET_DIR:-target}/packaged" && \
+	HATRACK_AGENT="$$built/hatrack-agent" HATRACK_OPERATOR="$$built/hatrack-operator" HATRACK_CLI="$$built/hatrack" "$$built/hatrack-bench" $(TOPICS)
 
 # The pictures of docs/pictures.md.
 pictures: rust

@@ -24,6 +24,21 @@ in
   boot.supportedFilesystems = [ "zfs" ];
   # Not that of any host.
   networking.hostId = "00000001";
-  networking.firewall.enable = false;
+
+  # It is started often, so it leaves out what takes long when emulated.
+  boot.enableContainers = false;
+  networking = {
+    firewall.enable = false;
+    resolvconf.enable = false;
+    useDHCP = false;
+    interfaces.eth0.ipv4.addresses = pkgs.lib.singleton {
+      address = "10.0.2.15";
+      prefixLength = 24;
+    };
+  };
+  security.pam.services.sshd.startSession = pkgs.lib.mkForce false;
+  services.logrotate.enable = false;
+  services.timesyncd.enable = false;
+  systemd.services.suid-sgid-wrappers.enable = false;
   nix.settings.substituters = pkgs.lib.mkForce [ ];
 }

@@ -129,7 +129,7 @@
     "polkitd"
   ];
   procps = [ "procps" ];
-  python3 = [ "python3" ];
+  python3 = [ "python3-minimal" ];
   rsync = [ "rsync" ];
   shadow = [
     "login"
