@@ -20,6 +20,7 @@ in
   environment.systemPackages = [
     install
     pkgs.cpio
+    (pkgs.writeShellScriptBin "reboot" "exec systemctl reboot")
   ];
   boot.supportedFilesystems = [ "zfs" ];
   # Not that of any host.
@@ -36,6 +37,7 @@ in
       prefixLength = 24;
     };
   };
+  systemd.targets.network.wantedBy = [ "multi-user.target" ];
   security.pam.services.sshd.startSession = pkgs.lib.mkForce false;
   services.logrotate.enable = false;
   services.timesyncd.enable = false;
