@@ -42,9 +42,9 @@ pub fn held(world: &World, name: &str, now: Timestamp) -> Option<Held> {
     // A hat without a creation time counts as created now.
     let old = day_after(created.min(now));
     let until = before.iter().nth(surplus).map_or(old, |(at, _)| day_after(*at).min(old));
+    // Without the number of hats before it, which falls with time.
     let message = format!(
-        "{name} is less than 24 hours old, and {} new hats come before it: HatPolicy default allows {most} (maxNewHatsPerDay)",
-        before.len()
+        "{name} is less than 24 hours old, and the limit of new hats is reached: HatPolicy default allows {most} (maxNewHatsPerDay)"
     );
     Some(Held { rule: Rule::NewHats, message, until: Some(until) })
 }

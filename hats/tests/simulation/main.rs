@@ -168,11 +168,8 @@ fn equal_seeds_give_equal_histories() {
 
 /// Disables a rule, and expects the violation of its invariant.
 fn violates(rule: Rule, expected: &str) {
-    let hook = std::panic::take_hook();
-    std::panic::set_hook(Box::new(|_| {}));
     let found = (0..SEEDS_FOR_A_RULE)
         .any(|seed| reasons(seed, Rules::default().without(rule)).is_err_and(|message| message.contains(expected)));
-    std::panic::set_hook(hook);
     assert!(found, "without the rule {} nothing is violated in {SEEDS_FOR_A_RULE} seeds", rule.as_str());
 }
 
