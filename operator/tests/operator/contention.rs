@@ -56,7 +56,8 @@ async fn slow_on(cluster: &Cluster, path: String) -> (FaultProxy, hatrack_testbe
     cluster.forget_leader().await;
     let proxy = FaultProxy::start(&cluster.plane, &cluster.identity()).unwrap();
     proxy.delay(Matcher::new(Method::PATCH, path), LATE);
-    let operator = Setup::new(&cluster.kubeconfig(proxy.url())).start(cluster.plane.folder());
+    // A leader that a busy host silences would count the conflicts anew.
+    let operator = Setup::new(&cluster.kubeconfig(proxy.url())).with_long_lease().start(cluster.plane.folder());
     operator.ready().await;
     (proxy, operator)
 }
@@ -89,6 +90,7 @@ async fn constantly_changing_request_delays_no_other() {
     drop(writer);
     timed("a request is not changed any more, it is Active", bench.phase(&restless, Phase::Active)).await;
     assert_eq!(bench.reasons(&restless).await, ["Admitted"]);
+    operator.stop().await;
 }
 
 #[tokio::test]
@@ -109,4 +111,5 @@ async fn constantly_changing_node_delays_no_other() {
     let uid = binding.uid().unwrap();
     let told = machine.until("the hat in its list", |node| assigned(node) == [uid.clone()]);
     timed("a node is not changed any more, it is told what it wears", told).await;
+    operator.stop().await;
 }
