@@ -22,6 +22,7 @@ in
       ExecStart = "${pkgs.coreutils}/bin/true";
     };
   });
+  services.acpid.enable = lib.mkForce false;
   hardware.graphics.enable = lib.mkForce false;
   environment.etc.stand-ins.text = lib.concatMapStrings (name: "${name}.service\n") (
     stubs ++ replaced
