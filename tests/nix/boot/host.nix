@@ -68,6 +68,7 @@
         OBJECTS=${./k3s.yaml}
         ${builtins.readFile ./k3s}'';
       mypy = final.writeShellScriptBin "mypy" "";
+      nvidia-container-toolkit = final.emptyDirectory;
       kmod-blacklist-ubuntu = final.writeTextDir "modprobe.conf" "";
       kmod-debian-aliases = final.emptyFile;
     })

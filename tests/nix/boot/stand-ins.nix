@@ -104,7 +104,6 @@
     "nix-setup-systemd"
   ];
   nss-cacert = [ "etc/ssl/certs/ca-bundle.crt=/etc/ssl/certs/ca-certificates.crt" ];
-  nvidia-container-toolkit = [ ];
   nvidia-persistenced = [ ];
   nvidia-x11 = [ ];
   openresolv = [ "openresolv" ];
