@@ -59,7 +59,8 @@ fn lane_of(action: &Action) -> String {
         Action::Grant(grant) => format!("{} {:?}", grant.binding, grant.scope),
         Action::SetHatStatus { hat, .. } => hat.clone(),
         Action::SetPolicyStatus { .. } => String::new(),
-        Action::Collect { swap } => swap.clone(),
+        // The records of a binding, `UID-NUMBER`, go in order. One that outlasted its end would say that the hat is still worn.
+        Action::Collect { swap } => swap.rsplit_once('-').map_or(swap.as_str(), |(binding, _)| binding).to_owned(),
     }
 }
 
@@ -175,6 +176,12 @@ mod tests {
             vec![one(10..12)],
         ];
         assert_eq!(batches(plan), wanted);
+    }
+
+    #[test]
+    fn records_of_one_binding_are_collected_in_order() {
+        let plan = ["a-a-1", "a-a-2", "a-b-1"].map(|swap| Action::Collect { swap: swap.to_owned() });
+        assert_eq!(batches(plan.to_vec()), [[plan[..2].to_vec(), plan[2..].to_vec()]]);
     }
 
     #[test]
