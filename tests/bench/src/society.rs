@@ -21,6 +21,7 @@ use crate::sample::per_second;
 use crate::workload::{Workload, write_all};
 
 pub(crate) const NAMESPACE: &str = "default";
+pub(crate) const NODE_PREFIX: &str = "node-";
 /// Of each machine.
 pub(crate) const GPUS: usize = 8;
 const HAT: &str = "bench";
@@ -144,7 +145,7 @@ pub(crate) async fn create<K: Clone + Debug + Serialize + DeserializeOwned>(api:
 }
 
 pub(crate) fn node_name(number: usize) -> String {
-    format!("node-{number}")
+    format!("{NODE_PREFIX}{number}")
 }
 
 pub(crate) fn gpu(number: usize) -> Value {

@@ -12,11 +12,11 @@ use kube::api::{Api, Patch, PatchParams};
 use serde_json::json;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::process::{Child, Command};
-use tokio::time::{sleep, sleep_until, timeout};
+use tokio::time::{sleep, sleep_until, timeout_at};
 
 use crate::process::{memory, processor_time, program};
 use crate::sample::Sample;
-use crate::society::{Society, Wearer, node_name};
+use crate::society::{NODE_PREFIX, Society, Wearer, node_name};
 use crate::table::Table;
 use crate::workload::write_all;
 
@@ -108,8 +108,9 @@ impl Viewer<'_> {
         let mut screen = BufReader::new(terminal.stdout.take().context("`script` has no output")?);
         let (mut pid, mut shown) = (String::new(), Vec::new());
         screen.read_line(&mut pid).await?;
-        while !String::from_utf8_lossy(&shown).contains(&node_name(1)) {
-            let read = timeout(Duration::from_mins(1), screen.read_buf(&mut shown)).await;
+        let deadline = tokio::time::Instant::now() + Duration::from_mins(1);
+        while !String::from_utf8_lossy(&shown).contains(NODE_PREFIX) {
+            let read = timeout_at(deadline, screen.read_buf(&mut shown)).await;
             ensure!(matches!(read, Ok(Ok(1..))), "`{}` shows no machine", self.program.display());
         }
         tokio::spawn(async move { tokio::io::copy(&mut screen, &mut tokio::io::sink()).await });
