@@ -66,6 +66,7 @@ async fn serve(listener: TcpListener, phone: Arc<Phone>) {
 struct Message {
     command: u32,
     first: u32,
+    second: u32,
     data: Vec<u8>,
 }
 
@@ -99,12 +100,14 @@ pub async fn converse(
                 streams += 1;
                 open(&mut stream, &phone, streams, &message).await?;
             }
+            // The output of a command was taken.
+            OKAY => send(&mut stream, CLSE, message.second, message.first, &[]).await?,
             _ => {}
         }
     }
 }
 
-/// Runs a shell command: accepts the stream, prints, and closes it when the output was taken.
+/// Runs a shell command: accepts the stream and prints.
 async fn open(
     stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
     phone: &Phone,
@@ -120,19 +123,17 @@ async fn open(
     if phone.hangs {
         return Ok(());
     }
-    send(stream, WRTE, own, theirs, phone.output(command).as_bytes()).await?;
-    while receive(stream).await?.command != OKAY {}
-    send(stream, CLSE, own, theirs, &[]).await
+    send(stream, WRTE, own, theirs, phone.output(command).as_bytes()).await
 }
 
 async fn receive(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Message> {
     let command = stream.read_u32_le().await?;
-    let (first, _second) = (stream.read_u32_le().await?, stream.read_u32_le().await?);
+    let (first, second) = (stream.read_u32_le().await?, stream.read_u32_le().await?);
     let length = stream.read_u32_le().await?;
     let _checksum_and_magic = stream.read_u64_le().await?;
     let mut data = Vec::new();
     stream.take(length.into()).read_to_end(&mut data).await?;
-    Ok(Message { command, first, data })
+    Ok(Message { command, first, second, data })
 }
 
 /// Header and data are written apart: over USB each is a transfer of its own.

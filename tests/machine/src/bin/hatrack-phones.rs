@@ -15,7 +15,8 @@ use anyhow::{Context as _, Result, bail};
 use hatrack_fake_adb::adbd;
 use hatrack_fake_adb::phone::Phone;
 use hatrack_machine::{Gadget, Interface};
-use tokio::io::{BufReader, join};
+use nix::fcntl::OFlag;
+use tokio::io::{AsyncReadExt as _, BufReader, join};
 
 const CONFIGFS: &str = "/sys/kernel/config/usb_gadget";
 const ENGLISH: &str = "0x409";
@@ -81,13 +82,21 @@ fn make(gadget: &Gadget) -> Result<(File, PathBuf)> {
     Ok((ep0, folder))
 }
 
-/// Answers adb whenever the phone is plugged in: until then reading waits, and when it is unplugged reading fails. A key that it
-/// is asked to trust is the content of its screen.
+/// Answers adb whenever the phone is plugged in. A key that it is asked to trust is the content of its screen.
+///
+/// An endpoint of an unplugged phone waits for the next connection, or fails if it was opened with `O_NONBLOCK`. Only the first read
+/// may wait: the rest of an interrupted message would leave the phone offline for good.
 async fn speak(folder: PathBuf, phone: Arc<Phone>, screen: PathBuf) -> Result<()> {
+    let open = async |name: &str, flags: OFlag| {
+        let mut options = tokio::fs::OpenOptions::new();
+        let file = options.read(true).write(true).custom_flags(flags.bits()).open(folder.join(name)).await;
+        file.with_context(|| format!("cannot open {name}"))
+    };
+    let mut first = vec![0; TRANSFER];
     loop {
-        let read = tokio::fs::File::open(folder.join("ep1")).await.context("cannot open ep1")?;
-        let write = tokio::fs::OpenOptions::new().write(true).open(folder.join("ep2")).await;
-        let stream = join(BufReader::with_capacity(TRANSFER, read), write.context("cannot open ep2")?);
+        let Ok(length) = open("ep1", OFlag::empty()).await?.read(&mut first).await else { continue };
+        let rest = BufReader::with_capacity(TRANSFER, open("ep1", OFlag::O_NONBLOCK).await?);
+        let stream = join(first[..length].chain(rest), open("ep2", OFlag::O_NONBLOCK).await?);
         // What could not be written is missed by whoever reads it.
         _ = adbd::converse(stream, phone.clone(), |key| _ = fs::write(&screen, key)).await;
     }
