@@ -29,6 +29,18 @@
       pkgsFor = eachSystem (system: nixpkgs.legacyPackages.${system}.extend self.overlays.default);
       eachPkgs = f: eachSystem (system: f pkgsFor.${system});
       formatting = eachPkgs (pkgs: inputs.treefmt-nix.lib.evalModule pkgs ./treefmt.nix);
+      installer = import ./packages/installer.nix (
+        lib.nixosSystem {
+          modules = [
+            self.nixosModules.installer
+            {
+              nixpkgs.hostPlatform = "x86_64-linux";
+              nixpkgs.overlays = [ self.overlays.default ];
+              system.stateVersion = lib.trivial.release;
+            }
+          ];
+        }
+      );
     in
     {
       overlays.default = import ./packages;
@@ -37,10 +49,12 @@
         inherit (pkgs)
           hatrack
           hatrack-agent
+          hatrack-fleet
           hatrack-init
           hatrack-install
           hatrack-operator
           ;
+        inherit installer;
         default = pkgs.hatrack;
         # The ClusterNode of each host, for k8s/nodes.
         nodes = self.lib.nodeManifests pkgs self.nixosConfigurations;
@@ -54,15 +68,21 @@
 
       apps = eachPkgs (
         pkgs:
+        let
+          programs = pkgs // import ./packages/fleet.nix { inherit pkgs installer; };
+        in
         lib.mapAttrs
           (name: description: {
             type = "app";
-            program = lib.getExe pkgs."hatrack-${name}";
+            program = lib.getExe programs."hatrack-${name}";
             meta.description = description;
           })
           {
             init = "Create the keys and secrets of a cluster";
             install = "Install a host of the flake over ssh";
+            netboot = "Install machines that start from the network";
+            power = "Switch machines on and off";
+            update = "Bring the machines to the systems of the flake";
           }
       );
 

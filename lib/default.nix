@@ -78,6 +78,9 @@ rec {
     in
     configurations;
 
+  # The hosts that `nix run .#netboot -- --new` has described in a folder, for mkCluster.
+  readHosts = import ./read-hosts.nix { inherit lib disks; };
+
   # Disk layouts: functions of the names of disks.
   disks = lib.mapAttrs (
     _: { layout, faultOf }: arguments: refuse (faultOf arguments) (layout arguments)

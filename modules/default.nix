@@ -12,6 +12,7 @@ let
     coral = ./coral.nix;
     disks = ./disks.nix;
     enrollment = ./enrollment.nix;
+    fleet = ./fleet.nix;
     gpu-worker = ./gpu-worker.nix;
     hailo = ./hailo.nix;
     installation = ./installation.nix;
@@ -25,6 +26,8 @@ let
     secrets = ./secrets.nix;
     society = ./society.nix;
     tpm = ./tpm.nix;
+    trial = ./trial.nix;
+    updates = ./updates.nix;
     usb-budget = ./usb-budget.nix;
     worker = ./worker.nix;
     zfs = ./zfs.nix;
@@ -32,6 +35,8 @@ let
 in
 modules
 // {
+  # Not for hosts: the system that machines start from the network.
+  installer = ./installer.nix;
   # Not in `default`, because it builds the host as an SD card image.
   pi-image = ./pi-image.nix;
 

@@ -30,6 +30,8 @@ in
       founds = cluster.founder == host.name;
       # The founder has the administrator's kubeconfig.
       founderAddress = cluster.hosts.${toString cluster.founder}.address or null;
+      # An id that the configuration gives cannot be read from the hardware.
+      hardwareId = if agent.settings ? hardware-id then null else host.hardwareId;
       report = config.hardware.facter.reportPath != null;
       # The initrd must have the driver of the disk, because all other modules are on that disk.
       initrdModules = config.boot.initrd.availableKernelModules ++ config.boot.initrd.kernelModules;

@@ -16,6 +16,11 @@ final: _prev: {
     selfDescribing = true;
   };
 
+  hatrack-fleet = final.callPackage ./workspace.nix {
+    crate = "hatrack-fleet";
+    description = "Updates, network installation and power for the hosts of a hatrack flake";
+  };
+
   hatrack-init = final.callPackage ./init.nix { };
   hatrack-install = final.callPackage ./install.nix { };
 }

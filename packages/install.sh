@@ -293,6 +293,16 @@ secure_boot_in_the_way() {
   esac
 }
 
+# Whether the machine has the hardware id of the host, if that has one. A user who cannot read it is let through: the second check runs as
+# root in the installer.
+is_the_hardware() { # TARGET
+  local id
+  id=$(fact hardwareId)
+  [ -n "$id" ] || return 0
+  [[ $1 = root@* || $(seen_value id) != unreadable* ]] || return 0
+  grep --quiet --ignore-case --line-regexp --fixed-strings -e "id=$id" -e "mac=$id" <<<"$seen"
+}
+
 # Collects all reasons against the installation, so that people can correct them at once.
 judge() {
   local problems=() architecture
@@ -309,6 +319,8 @@ judge() {
   local runs
   runs=$(node_that_runs)
   [ -z "$runs" ] || problems+=("$runs")
+  is_the_hardware "$1" ||
+    problems+=("it does not have the hardware id of $name, $(fact hardwareId): if this is the right machine, correct hatrack.host.hardwareId")
   local missing
   missing=$(seen_value disk | sed -n 's/ missing$//p')
   local disk module
@@ -538,6 +550,8 @@ make_report() {
   local next="install $name"
   [ "$(fact install)" != sd-image ] || next="switch $name to the new configuration"
   say "wrote $host_folder/facter.json: \`git add\` it, then $next"
+  [ -z "$(seen_value mac)" ] ||
+    say "for netboot and Wake-on-LAN, set: hatrack.host.macAddresses = [ $(seen_value mac | sed 's/.*/"&"/' | tr '\n' ' ')];"
   [ "$(fact report)" = true ] ||
     say "hint: $name does not use the report yet: add hardware.facter.reportPath = ./facter.json; to its configuration"
 }

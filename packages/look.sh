@@ -80,6 +80,13 @@ else
 fi
 if [ -e "$sysfs/class/tpmrm/tpmrm0" ]; then echo tpm=yes; else echo tpm=no; fi
 if grep -q '^VARIANT_ID="\{0,1\}installer' /etc/os-release 2>/dev/null; then echo installer=yes; else echo installer=no; fi
+# What a hardware id can be. Only root can read the UUID.
+if [ -e "$sysfs/class/dmi/id/product_uuid" ]; then echo "id=$(cat "$sysfs/class/dmi/id/product_uuid" 2>/dev/null || echo unreadable)"; fi
+if [ -r "$sysfs/firmware/devicetree/base/serial-number" ]; then echo "id=$(tr -d '\0' <"$sysfs/firmware/devicetree/base/serial-number")"; fi
+for port in "$sysfs"/class/net/*; do
+  # The ports of a bond show the address of the bond.
+  if [ -e "$port/device" ]; then echo "mac=$(cat "$port/bonding_slave/perm_hwaddr" 2>/dev/null || cat "$port/address")"; fi
+done
 for service in k3s hatrack-agent; do
   if command -v systemctl >/dev/null && systemctl is-active --quiet "$service"; then echo "running=$service"; fi
 done

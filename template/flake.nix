@@ -13,8 +13,9 @@
       nixosConfigurations = hatrack.lib.mkCluster {
         modules = [ ./hosts/cluster.nix ];
 
-        # One entry for each machine. Its own settings are in its folder in hosts/.
-        hosts = {
+        # One entry for each machine. Its own settings are in its folder in hosts/. readHosts adds the machines that
+        # `nix run .#netboot -- --new` has described there.
+        hosts = hatrack.lib.readHosts ./hosts // {
           control-1 = {
             class = "control-plane";
             system = "x86_64-linux";
@@ -40,7 +41,7 @@
         nodes = hatrack.lib.nodeManifests pkgs self.nixosConfigurations;
       }) (lib.getAttrs systems hatrack.inputs.nixpkgs.legacyPackages);
 
-      # `nix run .#init` and `nix run .#install`.
+      # `nix run .#init`, `.#install`, `.#netboot`, `.#update` and `.#power`.
       inherit (hatrack) apps;
 
       # `nix develop`: hatrack, kubectl, sops and nixos-rebuild.

@@ -11,6 +11,12 @@
 
   hatrack = {
     host.address = "10.0.0.7";
+    host.macAddresses = [ "a0:36:9f:12:34:56" ];
+    host.power = {
+      by = "redfish";
+      address = "10.0.1.7";
+      user = "admin";
+    };
     agent.expects.gpus = 8;
     gpu.driver = "nvidia-open";
     secrets.file = ./secrets.yaml;

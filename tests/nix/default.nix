@@ -78,6 +78,7 @@ let
     (import ./refusals.nix inputs.self).wrong
     (import ./sources.nix inputs.self)
     (import ./options.nix inputs.self)
+    (import ./described.nix inputs.self)
     (import ./template.nix inputs.self)
   ];
   evaluated = lib.optionalAttrs (system == "x86_64-linux") {
@@ -139,6 +140,7 @@ lib.filterAttrs (name: _: !isBeyond name) (
     inherit (pkgs)
       hatrack
       hatrack-agent
+      hatrack-fleet
       hatrack-init
       hatrack-install
       hatrack-operator

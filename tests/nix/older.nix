@@ -76,6 +76,7 @@ let
         );
       }
     );
+    nixos-facter = prev.nixos-facter or prev.hwinfo;
     nixos-rebuild-ng = prev.nixos-rebuild-ng or prev.nixos-rebuild;
     ubootRaspberryPiAarch64 = prev.ubootRaspberryPiAarch64 or prev.ubootRaspberryPi4_64bit;
     buildGo125Module = prev.buildGo125Module or prev.buildGoModule;

@@ -30,6 +30,7 @@ let
     let
       arguments = host._module.specialArgs // {
         inherit (host) config options pkgs;
+        inherit (host._module.args) utils;
         inherit lib;
       };
       content = if lib.isFunction module then module arguments else module;

@@ -13,6 +13,7 @@ let
         hatrack.host = {
           address = "10.0.0.1";
           hardwareId = "4c4c4544-0042-3510-8051-b4c04f4d3132";
+          macAddresses = [ "a0:36:9f:12:34:56" ];
         };
       }
     ];
@@ -91,6 +92,13 @@ let
     boot.loader.systemd-boot.enable = true;
   };
 
+  updates = {
+    enable = true;
+    flake = "https://example.org/cluster.git";
+    signers = [ "ssh-ed25519 AAAA ada@desk" ];
+    sshKeyFile = "/run/update-key";
+  };
+
   # TITLE.CLASS = module of `subject`. `__words` is a part of the error message.
   cases = {
     "two founders".worker = {
@@ -100,6 +108,30 @@ let
     "a second founder through services.k3s".control-plane = {
       services.k3s.clusterInit = lib.mkForce true;
       __words = "services.k3s.clusterInit is set on subject";
+    };
+    "a MAC address of another host".worker = {
+      hatrack.host.macAddresses = [ "A0-36-9F-12-34-56" ];
+      __words = "hatrack.host.macAddresses of subject has an address of founder";
+    };
+    "a BMC without an address".worker = {
+      hatrack.host.power.by = "redfish";
+      __words = "set hatrack.host.power.address";
+    };
+    "Wake-on-LAN without a MAC address".worker = {
+      hatrack.host.power.by = "wake-on-lan";
+      __words = "set hatrack.host.macAddresses";
+    };
+    "updates by a worker".worker = {
+      hatrack.updates = updates;
+      __words = "set it on one control plane";
+    };
+    "updates without signers".control-plane = {
+      hatrack.updates = removeAttrs updates [ "signers" ];
+      __words = "hatrack.updates.signers of subject is empty";
+    };
+    "updates without an ssh key".control-plane = {
+      hatrack.updates = removeAttrs updates [ "sshKeyFile" ];
+      __words = "hatrack.updates.sshKeyFile of subject is not set";
     };
     "no founder".worker = {
       hatrack.cluster.founder = lib.mkForce null;

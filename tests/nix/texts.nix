@@ -299,8 +299,30 @@ let
     );
   };
 
+  updater = self.nixosConfigurations.control-1.extendModules {
+    modules = lib.singleton {
+      hatrack.updates = {
+        enable = true;
+        flake = "https://example.org/cluster.git";
+        signers = [ "ssh-ed25519 AAAA ada@desk" ];
+        arguments = [ "--at-once=4" ];
+      };
+    };
+  };
+  fleet = {
+    "fleet/hosts.json" = json (lib.mapAttrs (_: config: config.hatrack.fleet) hosts);
+  }
+  // lib.listToAttrs (
+    map (name: lib.nameValuePair "fleet/${name}" updater.config.systemd.units.${name}.text) [
+      "hatrack-trial.service"
+      "hatrack-update-resume.timer"
+      "hatrack-update.service"
+      "hatrack-update.timer"
+    ]
+  );
+
   nodes = lib.mapAttrs' (name: text: lib.nameValuePair "nodes/${name}.yaml" text) (
     self.lib.clusterNodes self.nixosConfigurations
   );
 in
-texts // machines // layouts // society // nodes
+texts // machines // layouts // society // fleet // nodes

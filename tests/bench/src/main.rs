@@ -19,6 +19,7 @@ mod scheduler;
 mod society;
 mod table;
 mod top;
+mod update;
 mod workload;
 mod writes;
 
@@ -34,7 +35,7 @@ use crate::table::Table;
 
 /// Measures what hatrack costs on this machine
 ///
-/// HATRACK_AGENT, HATRACK_OPERATOR and HATRACK_CLI name the programs to measure. `make bench TOPICS=...` builds them and sets these.
+/// HATRACK_AGENT, HATRACK_OPERATOR, HATRACK_FLEET and HATRACK_CLI name the programs to measure. `make bench TOPICS=...` builds them and sets these.
 #[derive(Parser)]
 struct Arguments {
     /// What to measure [default: everything]
@@ -65,6 +66,8 @@ enum Topic {
     Load,
     /// `hatrack top` with 1,000 machines, beside kubectl, and k9s if it is installed
     Top,
+    /// An update of eight stand-in workers, four at a time and one after the other
+    Update,
 }
 
 #[tokio::main]
@@ -99,6 +102,7 @@ async fn measure(table: &mut Table, topic: Topic) -> Result<()> {
             }
             Ok(())
         }
+        Topic::Update => update::measure(table).await,
         Topic::Load => load::measure(table, &*plane().await?).await,
         Topic::Top => top::measure(table, &*plane().await?).await,
     }

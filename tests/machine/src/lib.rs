@@ -3,6 +3,7 @@
 //! * [`Machine::boot`]: power on, with what the test brings ([`Payload`]) in place before systemd starts.
 //! * [`Machine::boot_by_uefi`]: the same on a board that a Nix host could be installed on.
 //! * [`Machine::boot_with_tpm`]: the same on one with a TPM 2.0.
+//! * [`Machine::boot_from_disk`], [`Machine::boot_from_network`]: the same, but the firmware finds the kernel.
 //! * [`Machine::warm`]: the same machine a few seconds later, from a snapshot of one that has booted and rests.
 //! * [`Machine::run`]: a command in it. No network and no login is needed for that.
 //!
@@ -12,6 +13,7 @@
 
 mod accelerator;
 mod agent;
+mod boot_files;
 mod console;
 mod control;
 mod debian;
@@ -25,6 +27,7 @@ mod snapshot;
 mod zfs;
 
 pub use agent::{AgentFiles, text};
+pub use boot_files::boot_files;
 pub use control::Answer;
 pub use hatrack_testbed::program;
 pub use machine::Machine;

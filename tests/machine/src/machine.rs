@@ -10,15 +10,18 @@ use tokio::process::Command;
 use tokio::time::sleep;
 
 use crate::accelerator::Accelerator;
+use crate::boot_files::make_partition;
 use crate::console::{say, tail, timed};
 use crate::control::{Answer, Control};
 use crate::image::Image;
 use crate::payload::Payload;
-use crate::qemu::{Board, CONSOLE, CONTROL, JOURNAL, PAYLOAD, Qemu, SLOTS, SYSTEM, Start};
+use crate::qemu::{BOOT_PARTITION, Board, CONSOLE, CONTROL, JOURNAL, PAYLOAD, Qemu, SLOTS, SYSTEM, Start};
 use crate::snapshot;
 
 /// Tells one start of a machine from the next.
 const BOOT: &str = "cat /proc/sys/kernel/random/boot_id";
+
+const FORGET_PAYLOAD: &str = "dd if=/dev/zero of=/dev/vdb bs=1k count=1 conv=fsync";
 
 /// A virtual machine. It is gone with its value, and its disks with it.
 pub struct Machine {
@@ -59,6 +62,18 @@ impl Machine {
     /// The same on a board with a TPM 2.0.
     pub async fn boot_with_tpm(payload: Payload) -> Result<Self> {
         Self::boot_on(Board::Tpm, payload).await
+    }
+
+    /// The same, started by systemd-boot from `/dev/vdc`. The payload is unpacked in this boot only.
+    pub async fn boot_from_disk(payload: Payload) -> Result<Self> {
+        let machine = Self::boot_on(Board::Disk, payload).await?;
+        machine.run(FORGET_PAYLOAD).await?;
+        Ok(machine)
+    }
+
+    /// The same, started by PXE from `tap0` in the network namespace of a process. Its MAC address is 52:54:00:12:34:56.
+    pub async fn boot_from_network(process: u32, payload: Payload) -> Result<Self> {
+        Self::boot_on(Board::Network(process), payload).await
     }
 
     async fn boot_on(board: Board, payload: Payload) -> Result<Self> {
@@ -131,6 +146,9 @@ impl Machine {
             Disk::Snapshot(saved) => (saved.join(SYSTEM), "qcow2"),
         };
         overlay(&base, format, &self.folder.path().join(SYSTEM)).await?;
+        if let Disk::Image(Board::Disk) = disk {
+            make_partition(&self.folder.path().join(BOOT_PARTITION))?;
+        }
         payload.write(&self.folder.path().join(PAYLOAD))
     }
 
@@ -158,6 +176,12 @@ impl Machine {
     /// `systemd-run` starts such.
     pub async fn try_run(&self, command: &str) -> Result<Answer> {
         self.running()?.control.run(command).await
+    }
+
+    /// Runs a command as often as it takes to get an answer from a machine that may be restarting.
+    pub async fn ask(&self, command: &str) -> Result<Answer> {
+        let Running { qemu, control } = self.running()?;
+        control.ask(command, qemu).await
     }
 
     /// Adds a disk of so many bytes, which appears as `/dev/disk/by-id/virtio-<serial>`. It is blank the first time.
@@ -200,11 +224,16 @@ impl Machine {
     /// Reboots the machine, as a person does in it, and waits until it answers. What the test brought is not unpacked again: files
     /// are as the machine left them.
     pub async fn reboot(&self) -> Result<()> {
+        self.restart_by("systemctl reboot").await
+    }
+
+    /// The same by a command that makes it restart.
+    pub async fn restart_by(&self, command: &str) -> Result<()> {
         timed("rebooted, answers", async {
-            self.run("dd if=/dev/zero of=/dev/vdb bs=1k count=1 conv=fsync").await?;
+            self.run(FORGET_PAYLOAD).await?;
             let Running { qemu, control } = self.running()?;
             let before = control.ask(BOOT, qemu).await?;
-            control.give("systemctl reboot").await?;
+            control.give(command).await?;
             while control.ask(BOOT, qemu).await? == before {
                 sleep(Duration::from_millis(200)).await;
             }

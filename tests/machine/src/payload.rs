@@ -50,6 +50,22 @@ impl Payload {
         self.append(path, 0o755, 0, &fs::read(stripped)?)
     }
 
+    /// A file that everybody may run.
+    pub fn script(&mut self, path: &str, content: impl AsRef<[u8]>) -> Result<()> {
+        self.append(path, 0o755, 0, content.as_ref())
+    }
+
+    /// A program of the host that the image lacks, with its libraries. The machine looks for them after its own.
+    pub fn borrow(&mut self, path: &str) -> Result<()> {
+        let needed = Command::new("ldd").arg(path).output().context("cannot start ldd")?.stdout;
+        for line in String::from_utf8_lossy(&needed).lines() {
+            if let [name, "=>", file, _] = line.split_whitespace().collect::<Vec<_>>()[..] {
+                self.file(&format!("/usr/lib/{name}"), fs::read(file)?)?;
+            }
+        }
+        self.script(path, fs::read(path).with_context(|| format!("cannot read {path}"))?)
+    }
+
     /// Everything that is in a tar archive.
     pub fn archive(&mut self, path: &Path) -> Result<()> {
         let file = fs::File::open(path).with_context(|| format!("cannot read {}", path.display()))?;

@@ -23,12 +23,13 @@ pub(crate) const PAYLOAD: &str = "payload.tar";
 pub(crate) const CONSOLE: &str = "console";
 pub(crate) const JOURNAL: &str = "journal";
 pub(crate) const CONTROL: &str = "control";
+pub(crate) const BOOT_PARTITION: &str = "boot.raw";
 const ERRORS: &str = "qemu.log";
 const TPM: &str = "tpm";
 
 /// What the kernel is told. A panic ends the machine, nothing waits for a person, and a start that is slow because the host is
 /// busy is no failure. Emulated, the kernel's tests of its own ciphers take from ten seconds to minutes, and udev waits for them.
-const KERNEL: &str = "console=ttyS0 panic=-1 quiet net.ifnames=0 mitigations=off systemd.show_status=0 \
+pub(crate) const KERNEL: &str = "console=ttyS0 panic=-1 quiet net.ifnames=0 mitigations=off systemd.show_status=0 \
                       systemd.default_timeout_start_sec=900 cryptomgr.notests";
 
 /// UEFI for virtual machines.
@@ -43,6 +44,10 @@ pub(crate) enum Board {
     Tpm,
     /// UEFI, and 2 GiB of memory.
     Uefi,
+    /// UEFI that starts the boot loader of a third disk.
+    Disk,
+    /// UEFI that starts by PXE from `tap0` in the network namespace of this process.
+    Network(u32),
 }
 
 /// How a machine starts.
@@ -76,17 +81,30 @@ impl Qemu {
     ) -> Result<Self> {
         // Tests are killed as well, and nobody would end the machine then.
         let mut command = Command::new("setpriv");
-        command.args(["--pdeathsig", "KILL", "qemu-system-x86_64"]);
+        command.args(["--pdeathsig", "KILL"]);
+        let (network, boot) = if let Start::Cold(Board::Network(process)) = start {
+            command.args(["nsenter", "--net", "--target", &process.to_string()]);
+            // Without QEMU's own iPXE, which a real card does not have.
+            ("tap,id=net,ifname=tap0,script=no,downscript=no", ",romfile=,bootindex=0")
+        } else {
+            ("user,id=net", "")
+        };
+        command.arg("qemu-system-x86_64");
         command.args(["-M", "q35", "-accel", accelerator.option(), "-cpu", accelerator.model()]);
         command.args(["-smp", accelerator.processors()]);
         match start {
-            Start::Cold(Board::Uefi) => command.args(["-m", "2048", "-bios", UEFI]),
+            // In flash, so that its variables outlast a reset.
+            Start::Cold(Board::Disk) => {
+                command.args(["-m", "1024", "-drive", &format!("if=pflash,format=raw,snapshot=on,file={UEFI}")])
+            }
+            Start::Cold(Board::Uefi | Board::Network(_)) => command.args(["-m", "2048", "-bios", UEFI]),
             Start::Cold(Board::Legacy | Board::Tpm) | Start::Saved(_) => command.args(["-m", "1024"]),
         };
         let kernel = match start {
-            Start::Cold(Board::Legacy) | Start::Saved(_) => image.kernel(),
+            Start::Cold(Board::Legacy) | Start::Saved(_) => Some(image.kernel()),
             // UEFI starts no other. Beside a TPM, the unpacked one sees no disk that comes later.
-            Start::Cold(Board::Uefi | Board::Tpm) => image.packed_kernel(),
+            Start::Cold(Board::Uefi | Board::Tpm) => Some(image.packed_kernel()),
+            Start::Cold(Board::Disk | Board::Network(_)) => None,
         };
         if let Start::Cold(Board::Tpm) = start {
             let socket = software_tpm(folder).await?.display().to_string().replace(',', ",,");
@@ -94,7 +112,9 @@ impl Qemu {
             command.args(["-tpmdev", "emulator,id=tpm,chardev=tpm", "-device", "tpm-crb,tpmdev=tpm"]);
         }
         command.args(["-nodefaults", "-display", "none", "-qmp", "stdio"]);
-        command.arg("-kernel").arg(kernel).arg("-initrd").arg(image.initrd()).args(["-append", KERNEL]);
+        if let Some(kernel) = kernel {
+            command.arg("-kernel").arg(kernel).arg("-initrd").arg(image.initrd()).args(["-append", KERNEL]);
+        }
         command.arg("-smbios").arg(format!("type=1,manufacturer=hatrack,product=test,serial=test,uuid={uuid}"));
         let console = folder.join(CONSOLE).display().to_string().replace(',', ",,");
         command
@@ -102,10 +122,11 @@ impl Qemu {
             .arg(format!("file,id=console,path={console},append=on"))
             .args(["-serial", "chardev:console"]);
         // What a machine loses with its power is what the guest had not flushed; the host need not write anything at once.
-        for (file, format) in [(SYSTEM, "qcow2"), (PAYLOAD, "raw")] {
+        let partition = matches!(start, Start::Cold(Board::Disk)).then_some((BOOT_PARTITION, "raw", ",bootindex=0"));
+        for (file, format, boot) in [(SYSTEM, "qcow2", ""), (PAYLOAD, "raw", "")].into_iter().chain(partition) {
             let path = folder.join(file).display().to_string().replace(',', ",,");
             command.arg("-drive").arg(format!("if=none,id={file},file={path},format={format},cache=unsafe"));
-            command.arg("-device").arg(format!("virtio-blk-pci,drive={file}"));
+            command.arg("-device").arg(format!("virtio-blk-pci,drive={file}{boot}"));
         }
         let control = folder.join(CONTROL).display().to_string().replace(',', ",,");
         command.arg("-chardev").arg(format!("socket,id=control,path={control},server=on,wait=off"));
@@ -113,7 +134,7 @@ impl Qemu {
         let journal = folder.join(JOURNAL).display().to_string().replace(',', ",,");
         command.arg("-chardev").arg(format!("file,id=journal,path={journal},append=on"));
         command.args(["-device", "virtconsole,chardev=journal"]);
-        command.args(["-netdev", "user,id=net", "-device", "virtio-net-pci,id=nic,netdev=net"]);
+        command.args(["-netdev", network, "-device", &format!("virtio-net-pci,id=nic,netdev=net{boot}")]);
         command.args(["-device", "virtio-rng-pci"]);
         for slot in 0..SLOTS {
             command.arg("-device").arg(format!("pcie-root-port,id=slot{slot},chassis={slot},slot={slot}"));

@@ -10,12 +10,14 @@ mod enrollment;
 mod faults;
 mod kubelet;
 mod mirror;
+mod netboot;
 mod package;
 mod phones;
 mod preflight;
 mod report;
 mod society;
 mod tpm;
+mod trial;
 mod unit;
 mod wearing;
 

@@ -1,0 +1,167 @@
+//! What the cluster says about its machines, and cordons.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Debug;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use hatrack_api::cluster_node::{Class, HealthState, WornState, condition};
+use hatrack_api::{ClusterNode, SYSTEM_NAMESPACE};
+use jiff::Timestamp;
+use k8s_openapi::api::coordination::v1::Lease;
+use k8s_openapi::api::core::v1::{Node, Pod};
+use kube::api::{ListParams, Patch, PatchParams};
+use kube::{Api, Client, Resource, ResourceExt as _};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::json;
+
+use crate::hint::WithHint as _;
+use crate::process::within;
+
+/// Marks the cordons of an update, so that a later run can lift them and leaves those of people.
+const CORDON_MARK: &str = "society.zeta.io/cordoned-by-update";
+
+pub const REQUEST_TIME: Duration = Duration::from_secs(20);
+
+pub const ACCESS_HINT: &str = "set KUBECONFIG to the administrator's kubeconfig (docs/cluster.md of hatrack)";
+
+/// The machines that have registered, by name.
+pub type Members = BTreeMap<String, Member>;
+
+/// A machine by its ClusterNode, its Lease and its Node.
+#[derive(Debug, Clone, Default)]
+pub struct Member {
+    pub is_ready: bool,
+    pub is_control_plane: bool,
+    pub boot: Option<String>,
+    pub renewed: Option<Timestamp>,
+    pub hardware_id: Option<String>,
+    pub addresses: Vec<String>,
+    pub mac_addresses: Vec<String>,
+    pub ready_devices: BTreeSet<String>,
+    pub hats: Vec<Hat>,
+    /// Whether its kubelet is Ready; `None` without a Node.
+    pub kubelet: Option<bool>,
+    pub cordon: Option<Cordon>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Cordon {
+    OfUpdate,
+    OfPerson,
+}
+
+#[derive(Debug, Clone)]
+pub struct Hat {
+    pub binding: String,
+    pub name: String,
+    pub runs: bool,
+}
+
+impl Member {
+    fn of(machine: &ClusterNode, node: Option<&Node>, lease: Option<&Lease>) -> Option<Self> {
+        let status = machine.status.as_ref()?;
+        let identity = status.identity.as_ref()?;
+        let runs = |binding: &str| {
+            status.worn.iter().flatten().any(|worn| worn.binding == binding && worn.state == WornState::Running)
+        };
+        let hats = status.hats.iter().flatten().filter(|hat| hat.is_worn());
+        let devices = status.devices.iter().flatten().filter(|device| device.health.state == HealthState::Ready);
+        let is_cordoned = node.map_or(machine.spec.unschedulable, |node| node.spec.as_ref()?.unschedulable);
+        let cordon = if is_marked(machine) || node.is_some_and(is_marked) {
+            Some(Cordon::OfUpdate)
+        } else {
+            (is_cordoned == Some(true)).then_some(Cordon::OfPerson)
+        };
+        Some(Self {
+            is_ready: status.conditions.iter().flatten().any(|it| it.type_ == condition::READY && it.status == "True"),
+            is_control_plane: machine.spec.class == Class::ControlPlane,
+            boot: identity.boot_id.clone(),
+            renewed: lease.and_then(|lease| Some(lease.spec.as_ref()?.renew_time.as_ref()?.0)),
+            hardware_id: machine.spec.hardware_id.clone(),
+            addresses: identity.addresses.clone(),
+            mac_addresses: status.interfaces.iter().flatten().filter_map(|port| port.mac.clone()).collect(),
+            ready_devices: devices.map(|device| device.name.clone()).collect(),
+            hats: hats
+                .map(|hat| Hat { binding: hat.binding.clone(), name: hat.name.clone(), runs: runs(&hat.binding) })
+                .collect(),
+            kubelet: node.map(|node| {
+                let mut conditions = node.status.iter().flat_map(|status| status.conditions.iter().flatten());
+                conditions.any(|it| it.type_ == "Ready" && it.status == "True")
+            }),
+            cordon,
+        })
+    }
+
+    /// Whether agent and kubelet are Ready.
+    pub fn is_up(&self) -> bool {
+        self.is_ready && self.kubelet != Some(false)
+    }
+}
+
+fn is_marked(object: &impl Resource) -> bool {
+    object.annotations().contains_key(CORDON_MARK)
+}
+
+pub struct Cluster(Client);
+
+impl Cluster {
+    pub async fn connect() -> Result<Self> {
+        let config = kube::Config::infer().await.ok().context("no cluster is configured").hint(ACCESS_HINT)?;
+        Ok(Self(Client::try_from(config).context("cannot use the kubeconfig").hint(ACCESS_HINT)?))
+    }
+
+    pub fn leases(&self) -> Api<Lease> {
+        Api::namespaced(self.0.clone(), SYSTEM_NAMESPACE)
+    }
+
+    pub async fn members(&self) -> Result<Members> {
+        let (machines, nodes, leases) = tokio::try_join!(
+            by_name(Api::<ClusterNode>::all(self.0.clone())),
+            by_name(Api::<Node>::all(self.0.clone())),
+            by_name(self.leases()),
+        )
+        .context("cannot ask the cluster")?;
+        let member = |(name, machine): (&String, _)| {
+            Some((name.clone(), Member::of(machine, nodes.get(name), leases.get(name))?))
+        };
+        Ok(machines.iter().filter_map(member).collect())
+    }
+
+    /// Keeps new hats and pods off a machine, or lifts that. A person's cordon stays as it is.
+    pub async fn set_cordon(&self, name: &str, on: bool) -> Result<()> {
+        within(REQUEST_TIME, set_cordon(Api::<ClusterNode>::all(self.0.clone()), name, on)).await?;
+        within(REQUEST_TIME, set_cordon(Api::<Node>::all(self.0.clone()), name, on)).await
+    }
+
+    /// Whether a machine runs pods that a drain would evict.
+    pub async fn has_pods(&self, name: &str) -> Result<bool> {
+        let running =
+            ListParams::default().fields(&format!("spec.nodeName={name},status.phase!=Succeeded,status.phase!=Failed"));
+        let pods = within(REQUEST_TIME, async { Ok(Api::<Pod>::all(self.0.clone()).list_metadata(&running).await?) });
+        let stays = |kind: &str| kind == "DaemonSet" || kind == "Node";
+        Ok(pods.await?.iter().any(|pod| !pod.owner_references().iter().any(|owner| stays(&owner.kind))))
+    }
+}
+
+async fn by_name<K: Resource + Clone + Debug + DeserializeOwned>(api: Api<K>) -> Result<BTreeMap<String, K>> {
+    let list = within(REQUEST_TIME, async { Ok(api.list(&ListParams::default()).await?) }).await?;
+    Ok(list.into_iter().map(|object| (object.name_any(), object)).collect())
+}
+
+async fn set_cordon<K>(api: Api<K>, name: &str, on: bool) -> Result<()>
+where
+    K: Resource + Clone + Debug + Serialize + DeserializeOwned,
+{
+    let Some(object) = api.get_opt(name).await? else { return Ok(()) };
+    let is_due = if on { json!(object)["spec"]["unschedulable"] != true } else { is_marked(&object) };
+    if is_due {
+        let change = json!({
+            "metadata": {"resourceVersion": object.resource_version(), "annotations": {CORDON_MARK: on.then_some("")}},
+            "spec": {"unschedulable": on.then_some(true)},
+        });
+        api.patch(name, &PatchParams::default(), &Patch::Merge(change)).await?;
+    }
+    Ok(())
+}

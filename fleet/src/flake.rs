@@ -1,0 +1,120 @@
+//! The hosts of the flake, as `modules/fleet.nix` and `modules/trial.nix` describe them.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+
+use anyhow::{Context as _, Result};
+use hatrack_api::cluster_node::Class;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+
+use crate::hint::{WithHint as _, refusal};
+use crate::process::{command, nix, output};
+
+/// Leaves out the hosts that are not hatrack's.
+const FACTS: &str = "builtins.mapAttrs (_: host: host.config.hatrack.fleet or null)";
+
+pub struct Flake {
+    pub reference: String,
+    pub hosts: Vec<Host>,
+}
+
+#[derive(Debug, Clone, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Host {
+    /// Its name in `nixosConfigurations`.
+    #[serde(skip)]
+    pub attribute: String,
+    pub name: String,
+    pub class: Class,
+    pub system: String,
+    pub address: Option<IpAddr>,
+    /// Where its agent listens.
+    pub agent: String,
+    pub founds: bool,
+    /// Whether it runs an API server and etcd.
+    pub serves: bool,
+    pub disks: Vec<String>,
+    pub hardware_id: Option<String>,
+    pub mac_addresses: Vec<String>,
+    pub power: Option<Power>,
+    pub ssh_keys: Vec<String>,
+}
+
+#[derive(Debug, Clone, Deserialize)]
+#[serde(tag = "by", rename_all = "kebab-case")]
+pub enum Power {
+    Redfish { address: String, user: String, fingerprint: Option<String> },
+    Ipmi { address: String, user: String },
+    WakeOnLan { address: Option<String> },
+}
+
+/// The system that a host should run.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct System {
+    pub path: String,
+    pub derivation: String,
+    /// A machine that has booted with another one must reboot.
+    pub boot_hash: String,
+    /// Whether its boot loader can start a system once.
+    pub boots_once: bool,
+    pub k3s: Option<String>,
+}
+
+impl Flake {
+    pub async fn read(reference: String) -> Result<Self> {
+        let hosts: BTreeMap<String, Option<Host>> =
+            evaluate(&["--apply", FACTS, &format!("{reference}#nixosConfigurations")])
+                .await
+                .context("cannot read the hosts of the flake")
+                .hint("run this in the repository of the cluster, or name it with --flake; `git add` new files")?;
+        let hosts = hosts.into_iter().filter_map(|(attribute, host)| Some(Host { attribute, ..host? })).collect();
+        Ok(Self { reference, hosts })
+    }
+
+    /// The hosts with these names, each once.
+    pub fn named(&self, names: &[String]) -> Result<Vec<&Host>> {
+        let known: Vec<_> = self.hosts.iter().map(|host| host.name.as_str()).collect();
+        if let Some(name) = names.iter().find(|name| !known.contains(&name.as_str())) {
+            let hint = format!("its hosts are {}; `git add` new ones", known.join(", "));
+            return Err(refusal(format!("the flake has no host {name}"), hint));
+        }
+        Ok(self.hosts.iter().filter(|host| names.contains(&host.name)).collect())
+    }
+
+    /// Evaluates one system. All of them in one process would take a gigabyte each.
+    pub async fn system_of(&self, host: &Host) -> Result<System> {
+        evaluate(&[&format!("{}#nixosConfigurations.{}.config.hatrack.trial.system", self.reference, host.attribute)])
+            .await
+            .with_context(|| format!("{} does not evaluate", host.name))
+            .hint("correct the error above; nothing was changed")
+    }
+
+    /// The folder with flake.nix.
+    pub fn folder(&self) -> Result<PathBuf> {
+        let given = Path::new(self.reference.trim_start_matches("path:")).canonicalize().unwrap_or_default();
+        let found = given.ancestors().find(|folder| folder.is_absolute() && folder.join("flake.nix").exists());
+        found.map(Path::to_owned).ok_or_else(|| {
+            refusal(format!("{} is not the folder of a flake", self.reference), "name a local copy with --flake")
+        })
+    }
+
+    /// A secret that only the owners can read.
+    pub async fn secret(&self, name: &str) -> Result<String> {
+        let file = self.folder()?.join("hosts/secrets.yaml");
+        let secret = output(command("sops").args(["decrypt", "--extract", &format!("[\"{name}\"]")]).arg(file))
+            .await
+            .with_context(|| format!("cannot read the secret {name}"))
+            .hint(format!("add `{name}: \"PASSWORD\"` with `sops edit hosts/secrets.yaml`"))?;
+        Ok(secret.trim_end_matches(['\r', '\n']).to_owned())
+    }
+}
+
+async fn evaluate<T: DeserializeOwned>(arguments: &[&str]) -> Result<T> {
+    let mut nix = nix();
+    nix.args(["eval", "--json", "--no-write-lock-file", "--no-warn-dirty"]).args(arguments).stderr(Stdio::inherit());
+    serde_json::from_str(&output(&mut nix).await?).context("the flake has another version of hatrack")
+}

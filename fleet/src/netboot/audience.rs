@@ -1,0 +1,31 @@
+//! Which machines get the installer.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+pub enum Audience {
+    /// These MAC addresses, each with the ssh keys that its installer lets in.
+    Only(BTreeMap<String, String>),
+    /// All other MAC addresses. Their installers let nobody in.
+    AllBut(BTreeSet<String>),
+}
+
+impl Audience {
+    pub fn includes(&self, mac: &str) -> bool {
+        match self {
+            Self::Only(listed) => listed.contains_key(mac),
+            Self::AllBut(known) => is_mac(mac) && !known.contains(mac),
+        }
+    }
+
+    pub fn keys_of(&self, mac: &str) -> Option<&String> {
+        match self {
+            Self::Only(listed) => listed.get(mac),
+            Self::AllBut(_) => None,
+        }
+    }
+}
+
+pub fn is_mac(text: &str) -> bool {
+    text.len() == 17
+        && text.split(':').all(|byte| byte.len() == 2 && byte.bytes().all(|digit| digit.is_ascii_hexdigit()))
+}

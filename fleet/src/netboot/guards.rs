@@ -1,0 +1,70 @@
+//! Which machine may be erased for which host. `install` then checks each machine again, as it is at that moment.
+
+use std::net::IpAddr;
+
+use anyhow::{Context as _, Result, bail, ensure};
+
+use super::report::Report;
+use super::shelf::Reports;
+use crate::cluster::Members;
+use crate::flake::Host;
+use crate::hint::refusal;
+
+/// A machine that waits in the installer, and the host that it is to become.
+pub struct Candidate<'a> {
+    pub host: &'a Host,
+    pub address: IpAddr,
+    pub report: &'a Report,
+}
+
+/// Whether a host may be installed at all. `again` has the hosts that may be so a second time.
+pub fn check_host(host: &Host, members: &Members, again: &[String]) -> Result<()> {
+    let name = &host.name;
+    let (problem, hint) = match members.get(name) {
+        Some(member) if member.is_ready || member.kubelet == Some(true) => {
+            ("is a running node", "drain it and switch it off first".to_owned())
+        }
+        Some(_) if !again.contains(name) => ("is installed already", format!("to erase it, add --again {name}")),
+        _ if host.system != "x86_64-linux" => ("is not x86_64", format!("use `nix run .#install -- {name}`")),
+        _ if host.mac_addresses.is_empty() => {
+            ("has no MAC address", "set its hatrack.host.macAddresses; --new shows them".to_owned())
+        }
+        _ if host.ssh_keys.is_empty() => ("has no ssh key", "set hatrack.base.sshKeys".to_owned()),
+        _ => return Ok(()),
+    };
+    Err(refusal(format!("{name} {problem}"), hint))
+}
+
+/// The one machine that is the host and nobody else.
+pub fn candidate<'a>(host: &'a Host, hosts: &[Host], members: &Members, reports: &'a Reports) -> Result<Candidate<'a>> {
+    let mut claims = reports.iter().filter(|(_, report)| host.mac_addresses.contains(&report.mac));
+    let (&address, report) = claims.next().context("it has not reported")?;
+    if let Some((other, _)) = claims.find(|(_, other)| other.host_key != report.host_key) {
+        bail!("both {address} and {other} report its MAC address");
+    }
+    if let Some(id) = host.hardware_id.as_ref().filter(|id| !report.has_id(id)) {
+        bail!(
+            "the machine has the hardware id {}, not {id}",
+            report.discovery.hardware_id.as_deref().unwrap_or("none")
+        );
+    }
+    if let Some(other) = owners(report, hosts, members).find(|name| **name != host.name) {
+        bail!("the machine is {other}");
+    }
+    for disk in &host.disks {
+        ensure!(report.disk(disk).is_some(), "the machine does not have {disk}");
+        if let Some(place) = report.use_of(disk) {
+            bail!("{disk} is in use ({place})");
+        }
+    }
+    Ok(Candidate { host, address, report })
+}
+
+/// The names that the flake and the cluster have for a machine.
+pub fn owners<'a>(report: &Report, hosts: &'a [Host], members: &'a Members) -> impl Iterator<Item = &'a String> {
+    let declared =
+        hosts.iter().filter(|it| report.is_of(it.hardware_id.as_ref(), &it.mac_addresses)).map(|it| &it.name);
+    declared.chain(
+        members.iter().filter(|(_, it)| report.is_of(it.hardware_id.as_ref(), &it.mac_addresses)).map(|(name, _)| name),
+    )
+}

@@ -1,0 +1,144 @@
+//! The machines that boot from the network: runs both servers, collects the reports, and says what goes wrong.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Result;
+use tokio::time::{Instant, sleep_until};
+
+use super::audience::Audience;
+use super::dnsmasq::{Asking, Dnsmasq};
+use super::http::{PORT, Server, Visit};
+use super::interface::Interface;
+use super::report::Report;
+use crate::hint::refusal;
+use crate::terminal::say;
+
+const MAX_MACHINES: usize = 256;
+const MAX_NOTES: usize = 4096;
+const LIFETIME: Duration = Duration::from_hours(2);
+const CHECK: Duration = Duration::from_mins(1);
+/// Servers test their memory for minutes.
+const SLOW_START: Duration = Duration::from_mins(5);
+
+pub type Reports = BTreeMap<IpAddr, Report>;
+
+pub struct Shelf {
+    pub reports: Reports,
+    interface: Interface,
+    audience: Arc<Audience>,
+    dnsmasq: Dnsmasq,
+    server: Server,
+    started: Instant,
+    next_check: Instant,
+    /// Since when machines have an offer that they have not taken, by MAC address; `None` once they have.
+    offers: BTreeMap<String, Option<Instant>>,
+    said: BTreeSet<String>,
+}
+
+impl Shelf {
+    pub async fn open(interface: Interface, audience: Audience, installer: &Path) -> Result<Self> {
+        let audience = Arc::new(audience);
+        let server = Server::start(interface.address, audience.clone(), installer).await?;
+        let dnsmasq = Dnsmasq::start(&interface, &audience, installer, &server.url).await?;
+        let started = Instant::now();
+        let (reports, offers, said) = Default::default();
+        Ok(Self { reports, interface, audience, dnsmasq, server, started, next_check: started + CHECK, offers, said })
+    }
+
+    /// Waits for a report from an installer that has not reported before. It is cancel-safe.
+    pub async fn arrival(&mut self) -> Result<(IpAddr, Report)> {
+        loop {
+            tokio::select! {
+                asking = self.dnsmasq.next() => self.note_request(asking?),
+                () = sleep_until(self.next_check) => self.check()?,
+                Some(visit) = self.server.visits.recv() => match visit {
+                    Visit::Booting(mac) => {
+                        self.say_once(format!("{mac} loads the installer"));
+                        self.offers.entry(mac).and_modify(|since| *since = None);
+                    }
+                    Visit::Report(address, Err(why)) => self.say_once(format!("{address} sent a report that was refused: {why}")),
+                    Visit::Report(address, Ok(report)) => {
+                        if self.store(address, &report) {
+                            return Ok((address, *report));
+                        }
+                    }
+                },
+            }
+        }
+    }
+
+    /// Ends both servers, so that a machine that restarts goes on to its disk.
+    pub async fn close(self) -> Result<Reports> {
+        self.dnsmasq.stop().await?;
+        Ok(self.reports)
+    }
+
+    /// Returns whether the installer is new.
+    fn store(&mut self, address: IpAddr, report: &Report) -> bool {
+        if self.reports.len() == MAX_MACHINES && !self.reports.contains_key(&address) {
+            self.say_once(format!("Only the first {MAX_MACHINES} machines are listed"));
+            return false;
+        }
+        self.reports.insert(address, report.clone()).is_none_or(|earlier| earlier.host_key != report.host_key)
+    }
+
+    fn note_request(&mut self, Asking { mac, architecture }: Asking) {
+        match architecture {
+            _ if !self.audience.includes(&mac) => self.say_once(format!("{mac} asks to boot, and gets no answer")),
+            0 => self.say_once(format!("{mac} asks by legacy PXE: switch its firmware to UEFI")),
+            7 | 9 => {
+                self.say_once(format!("{mac} is offered the installer"));
+                if self.offers.len() < MAX_NOTES {
+                    self.offers.entry(mac).or_insert_with(|| Some(Instant::now()));
+                }
+            }
+            _ => self.say_once(format!("{mac} is not x86_64: install it with `nix run .#install`")),
+        }
+    }
+
+    fn check(&mut self) -> Result<()> {
+        if self.started.elapsed() >= LIFETIME {
+            return Err(refusal(
+                "the server has run for two hours",
+                "no disk was changed; waiting machines find the next run",
+            ));
+        }
+        self.next_check = Instant::now() + CHECK;
+        let Interface { name, address, .. } = &self.interface;
+        let firewall = format!(
+            "UDP 67, 69 and 4011 and TCP {PORT}; until the next boot: sudo iptables -I INPUT -i {name} -j ACCEPT"
+        );
+        let stuck = self.offers.iter().filter(|(_, since)| since.is_some_and(|since| since.elapsed() >= CHECK));
+        let mut advice: Vec<_> = stuck
+            .map(|(mac, _)| {
+                format!(
+                    "{mac} does not take the offer. Switch its Secure Boot off. If it ignores proxy DHCP, set the router's boot \
+                     server (option 66) to {address} and its boot file (option 67) to ipxe.efi. A firewall here must pass {firewall}"
+                )
+            })
+            .collect();
+        if self.said.is_empty() && self.reports.is_empty() {
+            advice.push(format!("No machine has asked yet. A firewall here must pass {firewall}"));
+        }
+        if self.started.elapsed() >= SLOW_START {
+            advice.push(
+                "If a machine is still missing, put the network first in the boot order of its firmware".to_owned(),
+            );
+        }
+        for line in advice {
+            self.say_once(line);
+        }
+        Ok(())
+    }
+
+    fn say_once(&mut self, line: String) {
+        if self.said.len() < MAX_NOTES && !self.said.contains(&line) {
+            say(&line);
+            self.said.insert(line);
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! `nix run .#power`: switches machines by Redfish, IPMI or Wake-on-LAN.
+
+mod ipmi;
+mod pinned;
+mod redfish;
+mod request;
+mod wake;
+
+use std::process::ExitCode;
+
+use anyhow::{Context as _, Result};
+use futures::{StreamExt as _, stream};
+
+use self::request::Bmc;
+pub use self::request::Request;
+use crate::cluster::Cluster;
+use crate::flake::{Flake, Host, Power};
+use crate::hint::{WithHint as _, refusal};
+use crate::terminal::{say, show_error};
+
+const AT_ONCE: usize = 8;
+
+/// Switch machines on and off
+///
+/// hatrack.host.power says how each is reached. The password of a BMC is the secret bmc-NAME in hosts/secrets.yaml.
+#[derive(clap::Args)]
+pub struct Options {
+    request: Request,
+    /// The hosts [default for status: all with a BMC]
+    #[arg(required_if_eq_any = [("request", "on"), ("request", "off"), ("request", "cycle")])]
+    names: Vec<String>,
+    /// Cut the power even of a machine that is at work, or if the cluster cannot be asked
+    #[arg(long)]
+    force: bool,
+    /// Check and say what would be done; change nothing
+    #[arg(long)]
+    dry_run: bool,
+}
+
+pub async fn run(flake: &Flake, options: &Options) -> Result<ExitCode> {
+    let has_bmc = |host: &&Host| matches!(host.power, Some(Power::Redfish { .. } | Power::Ipmi { .. }));
+    let hosts = if options.names.is_empty() {
+        flake.hosts.iter().filter(has_bmc).collect()
+    } else {
+        flake.named(&options.names)?
+    };
+    if hosts.is_empty() {
+        return Err(refusal("no host has a BMC", "set hatrack.host.power"));
+    }
+    hosts.iter().try_for_each(|host| means(host, options.request).map(drop))?;
+    if matches!(options.request, Request::Off | Request::Cycle) && !options.force {
+        check_idle(&hosts).await?;
+    }
+    if options.dry_run && options.request != Request::Status {
+        for host in hosts {
+            say(format!("{}: would be {}", host.name, options.request.done()));
+        }
+        return Ok(ExitCode::SUCCESS);
+    }
+    Ok(if switch_all(flake, &hosts, options.request).await { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// How a host is switched, if that can do what is asked.
+pub fn means(host: &Host, request: Request) -> Result<&Power> {
+    match (&host.power, request) {
+        (None, _) => Err(refusal(format!("{} cannot be switched", host.name), "set its hatrack.host.power")),
+        (Some(Power::WakeOnLan { .. }), Request::Off | Request::Cycle | Request::Status) => Err(refusal(
+            format!("{} has Wake-on-LAN, which can only switch it on", host.name),
+            "`systemctl poweroff` there switches it off",
+        )),
+        (Some(power), _) => Ok(power),
+    }
+}
+
+async fn check_idle(hosts: &[&Host]) -> Result<()> {
+    const BLIND: &str = "--force cuts the power without knowing whether a machine is at work";
+    let cluster = Cluster::connect().await.hint(BLIND)?;
+    let members = cluster.members().await.hint(BLIND)?;
+    for Host { name, .. } in hosts {
+        let Some(member) = members.get(name).filter(|it| it.is_ready || it.kubelet == Some(true)) else { continue };
+        if member.cordon.is_none() || !member.hats.is_empty() || cluster.has_pods(name).await.hint(BLIND)? {
+            let drain =
+                member.kubelet.map(|_| format!(" and `kubectl drain {name} --ignore-daemonsets`")).unwrap_or_default();
+            let hint = format!(
+                "run `hatrack node cordon {name}`{drain}, and release its hats; or use --force. Nothing was switched"
+            );
+            return Err(refusal(format!("{name} is Ready and not drained"), hint));
+        }
+    }
+    Ok(())
+}
+
+/// Prints the result of each host, and returns whether all have succeeded.
+pub async fn switch_all(flake: &Flake, hosts: &[&Host], request: Request) -> bool {
+    let switches = stream::iter(hosts).map(async |host| {
+        let state = switch(flake, host, request).await.with_context(|| host.name.clone())?;
+        anyhow::Ok(format!("{}: {state}", host.name))
+    });
+    let shown = switches.buffered(AT_ONCE).map(|result| result.map(say).map_err(|error| show_error(&error)));
+    shown.fold(true, async |all, result| all && result.is_ok()).await
+}
+
+async fn switch(flake: &Flake, host: &Host, request: Request) -> Result<&'static str> {
+    let password = async || flake.secret(&format!("bmc-{}", host.name)).await;
+    match means(host, request)? {
+        Power::Redfish { address, user, fingerprint } => {
+            let login = (user.clone(), password().await?);
+            redfish::Redfish::find(address, login, fingerprint.as_deref(), host.hardware_id.as_deref())
+                .await?
+                .carry_out(request)
+                .await
+        }
+        Power::Ipmi { address, user } => {
+            ipmi::Ipmi { address, user, password: password().await? }.carry_out(request).await
+        }
+        Power::WakeOnLan { address } => {
+            wake::send(address.as_deref(), &host.mac_addresses).await.map(|()| "wake-up packet sent")
+        }
+    }
+}

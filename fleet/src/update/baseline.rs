@@ -1,0 +1,69 @@
+//! How good a machine was before its update, and whether it is as good again.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Result, bail, ensure};
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use serde::{Deserialize, Serialize};
+
+use super::machine::Machine;
+use crate::cluster::Member;
+
+/// It is stored with the trial on the machine, so that another run can judge the trial.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Baseline {
+    pub boot: String,
+    pub k3s: Option<u32>,
+    devices: BTreeSet<String>,
+    bindings: BTreeSet<String>,
+    failed: BTreeSet<String>,
+    had_kubelet: bool,
+    was_serving: bool,
+}
+
+impl Baseline {
+    pub fn of(machine: &Machine, member: &Member) -> Self {
+        Self {
+            boot: machine.boot.clone(),
+            k3s: machine.k3s,
+            devices: member.ready_devices.clone(),
+            bindings: member.hats.iter().filter(|hat| hat.runs).map(|hat| hat.binding.clone()).collect(),
+            failed: machine.failed.clone(),
+            had_kubelet: member.kubelet.is_some(),
+            was_serving: machine.is_serving,
+        }
+    }
+
+    pub fn to_note(&self) -> Result<String> {
+        Ok(BASE64_STANDARD.encode(serde_json::to_vec(self)?))
+    }
+
+    pub fn from_note(note: &str) -> Option<Self> {
+        serde_json::from_slice(&BASE64_STANDARD.decode(note).ok()?).ok()
+    }
+
+    /// Fails with the first way in which the machine is worse. A hat that has ended or moved is not missed.
+    pub fn compare(&self, machine: &Machine, member: &Member) -> Result<()> {
+        let failed = joined(machine.failed.difference(&self.failed));
+        ensure!(failed.is_empty(), "{failed} failed");
+        ensure!(machine.is_serving || !self.was_serving, "its API server is not ready");
+        if let Some(problem) = &machine.agent_problem {
+            bail!("its agent is not ready: {problem}");
+        }
+        ensure!(member.boot.as_ref() == Some(&machine.boot), "it has not registered since its boot");
+        ensure!(member.is_ready, "it is not Ready");
+        ensure!(member.kubelet == Some(true) || !self.had_kubelet, "its kubelet is not Ready");
+        let missing = joined(self.devices.difference(&member.ready_devices));
+        let ready = self.devices.intersection(&member.ready_devices).count();
+        ensure!(missing.is_empty(), "{ready} of {} devices are Ready; not {missing}", self.devices.len());
+        let stopped = member.hats.iter().filter(|hat| !hat.runs && self.bindings.contains(&hat.binding));
+        let stopped = joined(stopped.map(|hat| &hat.name));
+        ensure!(stopped.is_empty(), "the hat {stopped} does not run");
+        Ok(())
+    }
+}
+
+pub fn joined<'a>(names: impl IntoIterator<Item = &'a String>) -> String {
+    names.into_iter().map(String::as_str).collect::<Vec<_>>().join(", ")
+}

@@ -1,0 +1,19 @@
+#!/bin/sh
+# Prints the state of a machine as lines of KEY=VALUE, for machine.rs. It changes nothing, and needs no program of hatrack.
+#
+#   sh look.sh ADDRESS-OF-AGENT server|other
+set -eu
+# The trial is read first: once it is gone, all that follows is final.
+[ ! -e /var/lib/hatrack-trial/trial ] || echo "trial=$(cat /var/lib/hatrack-trial/trial)"
+echo "name=$(uname -n)"
+echo "boot=$(cat /proc/sys/kernel/random/boot_id)"
+echo "system=$(readlink -e /run/current-system)"
+echo "default=$(readlink -e /nix/var/nix/profiles/system)"
+echo "boot-hash=$(cat /run/booted-system/hatrack-boot 2>/dev/null)"
+units=$(systemctl list-units --state failed,auto-restart --plain --no-legend)
+echo "$units" | while read -r unit _; do echo "failed=$unit"; done
+echo "agent=$(curl --silent --noproxy '*' --max-time 10 "http://$1/readyz" | tr '\n' ' ')"
+if [ "$2" = server ]; then
+  echo "k3s=$(k3s --version | sed -n 's/^k3s version v//p')"
+  echo "api=$(k3s kubectl get --raw /readyz --request-timeout 10s 2>/dev/null)"
+fi

@@ -1,0 +1,109 @@
+//! The real [`Site`]: machines over ssh, and their cluster.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+
+use super::lease::UpdateLease;
+use super::machine::{LOOK, Machine};
+use super::plan::{Change, How};
+use super::rollout::{Action, Outcome, Site, Timing};
+use super::summary::{SNAPSHOT, in_words};
+use crate::cluster::{Cluster, Members};
+use crate::flake::Host;
+use crate::process::{command, nix, output, ssh, within};
+use crate::terminal::Progress;
+
+const LOOK_TIME: Duration = Duration::from_mins(1);
+
+pub struct Remote<'a> {
+    pub hosts: &'a [Host],
+    pub cluster: &'a Cluster,
+    /// As they were at the start.
+    pub members: &'a Members,
+    pub lease: &'a UpdateLease,
+    pub timing: Timing,
+    pub progress: Progress,
+}
+
+impl Remote<'_> {
+    /// The address in the flake, else the first that the machine reports, else its name.
+    pub fn address(&self, host: &Host) -> String {
+        let reported = || self.members.get(&host.name)?.addresses.iter().find_map(|it| it.parse::<IpAddr>().ok());
+        host.address.or_else(reported).map_or_else(|| host.name.clone(), |address| address.to_string())
+    }
+
+    pub async fn copy(&self, change: &Change) -> Result<()> {
+        let (name, address) = (&change.host.name, self.address(&change.host));
+        self.progress.show(name, "copying the system");
+        let store =
+            if address.contains(':') { format!("ssh://root@[{address}]") } else { format!("ssh://root@{address}") };
+        let copied = output(nix().args(["copy", "--to", &store, &change.to.path])).await;
+        copied.with_context(|| format!("cannot copy the system to {name}"))?;
+        self.progress.finish(name, "copied");
+        Ok(())
+    }
+
+    async fn on(&self, host: &Host, limit: Duration, words: &[&str]) -> Result<String> {
+        within(limit, output(&mut ssh(&self.address(host), &[], words)?)).await
+    }
+
+    async fn drain(&self, name: &str) -> Result<()> {
+        if self.members.get(name).is_some_and(|member| member.kubelet.is_some()) {
+            let mut kubectl = command("kubectl");
+            kubectl.args(["drain", name, "--ignore-daemonsets", "--delete-emptydir-data"]);
+            kubectl.arg(format!("--timeout={}ms", self.timing.timeout.as_millis()));
+            within(self.timing.timeout + LOOK_TIME, output(&mut kubectl)).await?;
+        }
+        Ok(())
+    }
+}
+
+impl Site for Remote<'_> {
+    async fn look(&self, name: &str) -> Result<Machine> {
+        let host = self.hosts.iter().find(|host| host.name == name).context("the flake does not have it")?;
+        let role = if host.serves { "server" } else { "other" };
+        Machine::parse(name, &self.on(host, LOOK_TIME, &["sh", "-c", LOOK, "look", &host.agent, role]).await?)
+    }
+
+    async fn members(&self) -> Result<Members> {
+        self.cluster.members().await
+    }
+
+    async fn hold_lease(&self) -> Result<()> {
+        self.lease.hold().await
+    }
+
+    async fn act(&self, change: &Change, action: Action<'_>) -> Result<()> {
+        let Change { host, to, .. } = change;
+        let run = async |words: &[&str]| self.on(host, self.timing.timeout + LOOK_TIME, words).await.map(drop);
+        // That of the new system: the old one may have none.
+        let trial = format!("{}/sw/bin/hatrack-trial", to.path);
+        match action {
+            Action::Cordon => self.cluster.set_cordon(&host.name, true).await,
+            Action::Uncordon => self.cluster.set_cordon(&host.name, false).await,
+            Action::Drain => self.drain(&host.name).await,
+            Action::Snapshot => run(&["k3s", "etcd-snapshot", "save", "--name", SNAPSHOT]).await,
+            Action::Begin(baseline) => {
+                let how = match change.how {
+                    How::Switch => "switch",
+                    How::NoWayBack => "no-way-back",
+                    How::Reboot | How::Continue(_) => "reboot",
+                };
+                run(&[&trial, "begin", &to.path, how, &self.timing.trial().as_secs().to_string(), &baseline.to_note()?])
+                    .await
+            }
+            Action::Keep => run(&[&trial, "keep", &to.path]).await,
+            Action::Back => run(&[&trial, "back"]).await,
+        }
+    }
+
+    fn show(&self, name: &str, doing: &str) {
+        self.progress.show(name, doing);
+    }
+
+    fn finish(&self, name: &str, outcome: &Outcome) {
+        self.progress.finish(name, in_words(outcome));
+    }
+}

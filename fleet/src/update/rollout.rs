@@ -1,0 +1,314 @@
+//! Carries a plan out. It reaches the world only through a [`Site`], so that the simulation runs this very code.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, bail, ensure};
+use futures::{StreamExt as _, stream};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
+
+use super::baseline::Baseline;
+use super::machine::Machine;
+use super::plan::{Change, How, Plan};
+use crate::cluster::{Member, Members};
+use crate::hint::reason;
+use crate::process::was_refused;
+
+/// The machines, their cluster and the person who watches.
+pub trait Site {
+    async fn look(&self, name: &str) -> Result<Machine>;
+    async fn members(&self) -> Result<Members>;
+    /// Fails unless this run holds the Lease of updates.
+    async fn hold_lease(&self) -> Result<()>;
+    async fn act(&self, change: &Change, action: Action<'_>) -> Result<()>;
+    fn show(&self, name: &str, doing: &str);
+    fn finish(&self, name: &str, outcome: &Outcome);
+}
+
+#[derive(Debug, Clone, Copy)]
+pub enum Action<'a> {
+    Cordon,
+    Drain,
+    Snapshot,
+    Begin(&'a Baseline),
+    Keep,
+    Back,
+    Uncordon,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub struct Timing {
+    /// For each step: a drain, the start of a system, the way back.
+    pub timeout: Duration,
+    /// How long a machine must stay good.
+    pub settle: Duration,
+    /// After each server.
+    pub pause: Duration,
+}
+
+impl Timing {
+    /// When the machine goes back by itself: well after the updater has decided.
+    pub fn trial(self) -> Duration {
+        (self.timeout + self.settle) * 3 / 2
+    }
+
+    fn poll(self) -> Duration {
+        (self.settle / 10).clamp(Duration::from_millis(200), Duration::from_secs(5))
+    }
+}
+
+/// The system that a machine is left with.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Left {
+    Untouched,
+    New,
+    Old,
+    Unknown,
+}
+
+#[derive(Debug)]
+pub struct Outcome {
+    pub left: Left,
+    pub problem: Option<String>,
+    pub may_be_cordoned: bool,
+}
+
+pub struct Rollout<'a, S> {
+    site: &'a S,
+    plan: &'a Plan,
+    timing: Timing,
+    interrupted: watch::Receiver<bool>,
+    has_failed: Cell<bool>,
+    /// The machines that this run has taken out of service.
+    away: RefCell<BTreeSet<&'a str>>,
+}
+
+impl<'a, S: Site> Rollout<'a, S> {
+    pub fn new(site: &'a S, plan: &'a Plan, timing: Timing, interrupted: watch::Receiver<bool>) -> Self {
+        let open = plan.changes().filter(|change| matches!(change.how, How::Continue(_)));
+        let away = RefCell::new(open.map(|change| change.host.name.as_str()).collect());
+        Self { site, plan, timing, interrupted, has_failed: Cell::new(false), away }
+    }
+
+    /// The outcome of each machine whose turn has come.
+    pub async fn run(&self) -> BTreeMap<&'a str, Outcome> {
+        let mut outcomes = BTreeMap::new();
+        for stage in &self.plan.stages {
+            let due = stage.changes.iter().take_while(|_| !self.has_failed.get());
+            let updates = stream::iter(due).map(async |change| (change.host.name.as_str(), self.update(change).await));
+            outcomes.extend(updates.buffer_unordered(stage.at_once).collect::<Vec<_>>().await);
+        }
+        outcomes
+    }
+
+    async fn update(&self, change: &'a Change) -> Outcome {
+        let name = change.host.name.as_str();
+        let (left, result) = match self.attempt(self.prepare(change)).await {
+            Err(error) if !matches!(change.how, How::Continue(_)) => (Left::Untouched, Err(error)),
+            prepared => match self.attempt(async { self.try_system(change, &prepared?).await }).await {
+                Ok(()) => (Left::New, Ok(())),
+                Err(error) => (self.take_back(change, &error).await, Err(error)),
+            },
+        };
+        let was_away = self.away.borrow().contains(name);
+        let uncordon = self.retry(name, || self.site.act(change, Action::Uncordon));
+        let uncordoned = if was_away { uncordon.await.context("cannot uncordon it") } else { Ok(()) };
+        let may_be_cordoned = uncordoned.is_err();
+        let problem = result.and(uncordoned).err().as_ref().map(reason);
+        if problem.is_some() {
+            self.has_failed.set(true);
+        } else {
+            self.away.borrow_mut().remove(name);
+        }
+        let outcome = Outcome { left, problem, may_be_cordoned };
+        self.site.finish(name, &outcome);
+        outcome
+    }
+
+    /// Runs a step that Ctrl-C ends, and whose failure stops the run.
+    async fn attempt<T>(&self, step: impl Future<Output = Result<T>>) -> Result<T> {
+        let mut interrupted = self.interrupted.clone();
+        let result = tokio::select! {
+            biased;
+            Ok(_) = interrupted.wait_for(|is| *is) => Err(anyhow::anyhow!("interrupted")),
+            result = Box::pin(step) => result,
+        };
+        result.inspect_err(|_| self.has_failed.set(true))
+    }
+
+    /// Repeats a step until it succeeds, or the time for it is over.
+    async fn retry<T, F: Future<Output = Result<T>>>(&self, name: &str, step: impl Fn() -> F) -> Result<T> {
+        let end = Instant::now() + self.timing.timeout;
+        loop {
+            match step().await {
+                Err(error) if Instant::now() < end => self.site.show(name, &format!("waiting: {}", reason(&error))),
+                result => return result,
+            }
+            sleep(self.timing.poll()).await;
+        }
+    }
+
+    async fn prepare(&self, change: &'a Change) -> Result<Baseline> {
+        let name = change.host.name.as_str();
+        if let How::Continue(baseline) = &change.how {
+            return Ok(baseline.clone());
+        }
+        let previous = self.plan.changes().take_while(|earlier| earlier.host.name != name).last();
+        if let Some(Change { host, .. }) = previous.filter(|previous| previous.host.serves) {
+            self.site.show(name, &format!("pausing {} s after the server {}", self.timing.pause.as_secs(), host.name));
+            sleep(self.timing.pause).await;
+        }
+        let baseline = self.clearance(change).await?;
+        self.away.borrow_mut().insert(name);
+        if !matches!(change.how, How::Switch) {
+            self.site.show(name, "draining");
+            self.retry(name, || self.site.act(change, Action::Cordon)).await.context("cannot cordon it")?;
+            self.site.act(change, Action::Drain).await.context("the drain did not end")?;
+        }
+        if change.migrates {
+            self.site.show(name, "saving a snapshot of etcd");
+            self.site.act(change, Action::Snapshot).await.context("cannot save a snapshot of etcd")?;
+        }
+        // Minutes may have passed.
+        self.clearance(change).await?;
+        Ok(baseline)
+    }
+
+    /// Waits until the cluster can spare the machine.
+    async fn clearance(&self, change: &Change) -> Result<Baseline> {
+        let check = async || if self.has_failed.get() { Ok(None) } else { self.can_spare(change).await.map(Some) };
+        let baseline = self.retry(&change.host.name, check).await?;
+        baseline.filter(|_| !self.has_failed.get()).context("another machine has failed")
+    }
+
+    async fn can_spare(&self, change: &Change) -> Result<Baseline> {
+        let name = &change.host.name;
+        self.site.hold_lease().await?;
+        let machine = self.site.look(name).await?;
+        ensure!(machine.system == change.from && machine.open_trial().is_none(), "somebody else has changed it");
+        let members = self.site.members().await?;
+        self.nobody_is_lost(&members)?;
+        if change.host.serves {
+            for (server, member) in members.iter().filter(|(_, member)| member.is_control_plane) {
+                ensure!(member.is_up(), "the server {server} is not Ready");
+            }
+            // Ready lags behind by most of a minute.
+            for server in &self.plan.servers {
+                let seen = self.site.look(server).await.with_context(|| format!("cannot check the server {server}"))?;
+                ensure!(
+                    seen.is_serving && seen.open_trial().is_none(),
+                    "the server {server} is not ready, or on trial"
+                );
+            }
+        }
+        Ok(Baseline::of(&machine, member(&members, name)?))
+    }
+
+    fn in_service(&self) -> impl Iterator<Item = &String> {
+        self.plan.watched.iter().filter(|name| !self.away.borrow().contains(name.as_str()))
+    }
+
+    fn nobody_is_lost(&self, members: &Members) -> Result<()> {
+        for name in self.in_service() {
+            ensure!(member(members, name)?.is_up(), "{name} is not Ready");
+        }
+        Ok(())
+    }
+
+    async fn try_system(&self, change: &Change, baseline: &Baseline) -> Result<()> {
+        let name = &change.host.name;
+        if !matches!(change.how, How::Continue(_)) {
+            self.site.show(name, "starting the new system");
+            // A switch or a reboot may cut the connection. The next look tells what has happened.
+            if let Some(error) = self.site.act(change, Action::Begin(baseline)).await.err().filter(was_refused) {
+                return Err(error.context("the new system did not start"));
+            }
+        }
+        self.judge(change, baseline).await?;
+        self.site.show(name, "making it the boot default");
+        self.retry(name, || self.site.act(change, Action::Keep)).await.context("cannot keep the new system")
+    }
+
+    /// Waits until the machine has been as good as before for the whole settling time.
+    async fn judge(&self, change: &Change, baseline: &Baseline) -> Result<()> {
+        let name = &change.host.name;
+        let end = Instant::now() + self.timing.timeout + self.timing.settle;
+        let mut good_since = None;
+        loop {
+            let machine = self.site.look(name).await.context("no answer over ssh");
+            if machine.as_ref().is_ok_and(|it| it.boot != baseline.boot && it.system != change.to.path) {
+                bail!("it has restarted into the old system");
+            }
+            let verdict = match async { self.is_good(change, baseline, &machine?).await }.await {
+                Ok(members) => {
+                    let (since, earlier) = good_since.get_or_insert_with(|| (Instant::now(), members.clone()));
+                    self.has_settled(name, *since, earlier, &members)
+                }
+                Err(error) => {
+                    good_since = None;
+                    Err(error)
+                }
+            };
+            match verdict {
+                Err(error) if Instant::now() < end => self.site.show(name, &format!("on trial: {}", reason(&error))),
+                verdict => return verdict,
+            }
+            sleep(self.timing.poll()).await;
+        }
+    }
+
+    async fn is_good(&self, change: &Change, baseline: &Baseline, machine: &Machine) -> Result<Members> {
+        let has_begun = machine.trial.as_ref().is_none_or(|trial| trial.has_begun);
+        ensure!(machine.system == change.to.path && has_begun, "the new system has not started");
+        if has_migrated(change, machine) {
+            self.site.act(change, Action::Keep).await?;
+        }
+        let members = self.site.members().await?;
+        baseline.compare(machine, member(&members, &change.host.name)?)?;
+        self.nobody_is_lost(&members)?;
+        Ok(members)
+    }
+
+    /// Ready stays as it was while no operator runs. A renewed Lease shows that a machine reaches the API server now.
+    fn has_settled(&self, name: &String, since: Instant, earlier: &Members, now: &Members) -> Result<()> {
+        ensure!(
+            since.elapsed() >= self.timing.settle,
+            "as good as before, but not yet for {} s",
+            self.timing.settle.as_secs()
+        );
+        for name in self.in_service().chain([name]) {
+            ensure!(member(earlier, name)?.renewed != member(now, name)?.renewed, "{name} has not renewed its Lease");
+        }
+        Ok(())
+    }
+
+    /// Ends the trial. A machine that does not answer is awaited until its own timer has brought it back.
+    async fn take_back(&self, change: &Change, why: &anyhow::Error) -> Left {
+        let name = &change.host.name;
+        self.site.show(name, &format!("going back: {}", reason(why)));
+        let end = Instant::now() + self.timing.trial() + self.timing.timeout;
+        while Instant::now() < end {
+            // An interrupted `begin` has stored its trial by then.
+            sleep(self.timing.poll()).await;
+            let Ok(machine) = self.site.look(name).await else { continue };
+            if machine.trial.is_none() {
+                return if machine.system == change.to.path { Left::New } else { Left::Old };
+            }
+            // The next look tells whether it has worked.
+            _ = self.site.act(change, if has_migrated(change, &machine) { Action::Keep } else { Action::Back }).await;
+        }
+        Left::Unknown
+    }
+}
+
+/// Whether a k3s of the next minor version answers, and is still on trial.
+fn has_migrated(change: &Change, machine: &Machine) -> bool {
+    let has_begun = machine.trial.as_ref().is_some_and(|trial| trial.has_begun);
+    change.migrates && has_begun && machine.system == change.to.path && machine.is_serving
+}
+
+fn member<'a>(members: &'a Members, name: &str) -> Result<&'a Member> {
+    members.get(name).with_context(|| format!("{name} is gone from the cluster"))
+}

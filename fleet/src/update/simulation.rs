@@ -1,0 +1,259 @@
+//! Plan and rollout on random fleets, with each fault at each step. `HATRACK_SEED` repeats one fleet.
+
+#![allow(clippy::print_stderr, reason = "a failure names its seed")]
+
+mod world;
+
+use std::collections::BTreeMap;
+
+use serde_json::json;
+use tokio::time::sleep;
+
+use self::world::{Fault, Flaw, TIMING, World};
+use super::machine::{Machine, Trial};
+use super::plan::{Plan, Survey};
+use super::rollout::{Left, Outcome, Rollout, Site as _};
+use crate::flake::{Host, System};
+
+const FAULTS: [Fault; 8] = [
+    Fault::Refused,
+    Fault::RequestLost,
+    Fault::AnswerLost,
+    Fault::PowerCut,
+    Fault::ServerDies,
+    Fault::LeaseTaken,
+    Fault::Interrupt,
+    Fault::UpdaterDies,
+];
+
+const FLAWS: [(Flaw, &str); 13] = [
+    (Flaw::Panics, "it has restarted into the old system"),
+    (Flaw::NoSsh, "no answer over ssh: no route"),
+    (Flaw::NoAgent, "its agent is not ready: no answer"),
+    (Flaw::NeverRegisters, "it has not registered since its boot"),
+    (Flaw::NotReady, "it is not Ready"),
+    (Flaw::SilentLease, "b has not renewed its Lease"),
+    (Flaw::NoKubelet, "its kubelet is not Ready"),
+    (Flaw::LosesDevice, "1 of 2 devices are Ready; not gpu-0"),
+    (Flaw::LosesHat, "the hat trainer does not run"),
+    (Flaw::FailsUnit, "driver.service failed"),
+    (Flaw::FailsUnitLater, "driver.service failed"),
+    (Flaw::CutsOthersOff, "a has not renewed its Lease"),
+    (Flaw::NoApi, "its API server is not ready"),
+];
+
+const SERVER: &str = "control-plane";
+
+/// Hosts named a, b, c and so on.
+struct Fleet {
+    hosts: Vec<Host>,
+    systems: BTreeMap<String, System>,
+    at_once: usize,
+    flaw: Option<(String, Flaw)>,
+}
+
+impl Fleet {
+    fn of(classes: &[&str]) -> Self {
+        let host = |(name, class)| {
+            json!({"name": name, "class": class, "serves": class == &SERVER, "system": "", "agent": "", "founds": false,
+                "disks": [], "macAddresses": [], "sshKeys": []})
+        };
+        let hosts: Vec<Host> = serde_json::from_value(('a'..).zip(classes).map(host).collect()).unwrap();
+        let system = System {
+            path: "new".into(),
+            derivation: String::new(),
+            boot_hash: "new".into(),
+            boots_once: true,
+            k3s: Some("1.35.0".into()),
+        };
+        Self {
+            systems: hosts.iter().map(|host| (host.name.clone(), system.clone())).collect(),
+            hosts,
+            at_once: 2,
+            flaw: None,
+        }
+    }
+
+    fn random(seed: u64) -> Self {
+        let mut random = fastrand::Rng::with_seed(seed);
+        let mut classes = vec![SERVER; random.usize(1..=3)];
+        classes.extend(
+            (0..random.usize(1..=5)).map(|_| random.choice(["worker", "worker", "worker", "pi-ai-hat"]).unwrap()),
+        );
+        random.shuffle(&mut classes);
+        let mut fleet = Self { at_once: random.usize(1..=3), ..Self::of(&classes) };
+        let k3s = random.choice(["1.35.1", "1.35.1", "1.36.0"]);
+        for system in fleet.systems.values_mut() {
+            (system.boot_hash, system.k3s) = (random.choice(["old", "new"]).unwrap().into(), k3s.map(str::to_owned));
+        }
+        let (host, (flaw, _)) = (random.choice(&fleet.hosts).unwrap(), random.choice(FLAWS).unwrap());
+        fleet.flaw = (random.bool() && (host.serves || flaw != Flaw::NoApi)).then(|| (host.name.clone(), flaw));
+        fleet
+    }
+
+    fn world(&self) -> World {
+        let world = World::new(&self.hosts);
+        if let Some((name, flaw)) = &self.flaw {
+            world.computers.borrow_mut().get_mut(name).unwrap().flaw = Some(*flaw);
+        }
+        world
+    }
+
+    async fn survey(&self, world: &World) -> Survey<'_> {
+        let mut machines = BTreeMap::new();
+        for host in &self.hosts {
+            machines.insert(host.name.clone(), world.look(&host.name).await.map_err(|error| error.to_string()));
+        }
+        let (systems, members) = (self.systems.clone(), world.members().await.unwrap_or_default());
+        Survey {
+            hosts: &self.hosts,
+            systems,
+            machines,
+            members,
+            skipped: &[],
+            at_once: self.at_once,
+            no_way_back: false,
+        }
+    }
+
+    /// Runs an update, checks what it leaves, and returns the number of its steps.
+    async fn suffer(&self, fault: Option<(usize, Fault)>) -> usize {
+        let world = self.world();
+        let plan = self.survey(&world).await.plan().unwrap();
+        world.calls.set(0);
+        world.fault.set(fault);
+        let outcomes = tokio::select! {
+            biased;
+            () = world.death.notified() => None,
+            outcomes = roll(&world, &plan) => Some(outcomes),
+        };
+        let steps = world.calls.get();
+        let Some(outcomes) = outcomes else {
+            // The next run comes during the trial, or after it.
+            sleep(if steps.is_multiple_of(2) { TIMING.pause } else { TIMING.trial() }).await;
+            self.go_on(&world).await;
+            return steps;
+        };
+        assert!(world.most_on_trial.get() <= self.at_once);
+        assert!(
+            fault.is_some() || self.flaw.is_some() == outcomes.values().any(|it| it.problem.is_some()),
+            "{outcomes:?}"
+        );
+        for (name, computer) in &*world.computers.borrow() {
+            let (outcome, machine) = (outcomes.get(name.as_str()), &computer.machine);
+            let is_excused = !world.has_api() && outcome.is_some_and(|it| it.may_be_cordoned);
+            assert!(!computer.is_cordoned || is_excused, "{name} is left cordoned");
+            assert_eq!(machine.system, machine.default, "{name} is left on trial");
+            match outcome.map_or(Left::Untouched, |it| it.left) {
+                Left::New => assert_eq!(machine.system, "new"),
+                Left::Old | Left::Untouched => assert_eq!(machine.system, "old"),
+                Left::Unknown => assert!(matches!(fault, Some((_, Fault::ServerDies))), "{name} was given up"),
+            }
+        }
+        steps
+    }
+
+    async fn go_on(&self, world: &World) {
+        world.expire();
+        sleep(TIMING.pause).await;
+        world.must_stop.set(false);
+        if let Ok(plan) = self.survey(world).await.plan() {
+            roll(world, &plan).await;
+        }
+        assert!(self.flaw.is_some() || world.computers.borrow().values().all(|it| it.machine.default == "new"));
+    }
+}
+
+async fn roll<'a>(world: &'a World, plan: &'a Plan) -> BTreeMap<&'a str, Outcome> {
+    Rollout::new(world, plan, TIMING, world.interrupt.subscribe()).run().await
+}
+
+/// Names the case that has failed.
+struct Case(u64, Option<(usize, Fault)>);
+
+impl Drop for Case {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            eprintln!("repeat with HATRACK_SEED={}; step and fault: {:?}", self.0, self.1);
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_invariants_of_an_update_hold_with_each_fault_at_each_step() {
+    let seeds = std::env::var("HATRACK_SEED").map_or(0..=7, |seed| seed.parse().map(|seed| seed..=seed).unwrap());
+    for seed in seeds {
+        let (fleet, mut case) = (Fleet::random(seed), Case(seed, None));
+        for step in 0..fleet.suffer(None).await {
+            for fault in FAULTS {
+                case.1 = Some((step, fault));
+                fleet.suffer(case.1).await;
+            }
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_flaw_of_a_new_system_is_named_and_brings_the_old_one_back() {
+    for (flaw, words) in FLAWS {
+        let fleet = Fleet { flaw: Some(("b".into(), flaw)), ..Fleet::of(&[SERVER; 3]) };
+        let world = fleet.world();
+        let plan = fleet.survey(&world).await.plan().unwrap();
+        let outcomes = roll(&world, &plan).await;
+        let told: Vec<_> = outcomes.values().map(|it| (it.left, it.problem.as_deref())).collect();
+        assert_eq!(told, [(Left::New, None), (Left::Old, Some(words))]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_run_that_has_lost_its_lease_begins_nothing() {
+    let fleet = Fleet::of(&[SERVER]);
+    let world = fleet.world();
+    world.fault.set(Some((0, Fault::LeaseTaken)));
+    let plan = fleet.survey(&world).await.plan().unwrap();
+    assert_eq!(roll(&world, &plan).await["a"].left, Left::Untouched);
+}
+
+#[tokio::test(start_paused = true)]
+async fn servers_come_first_then_one_of_each_class_and_pis_last() {
+    let fleet = Fleet::of(&["pi-ai-hat", "worker", "worker", "gpu-worker", "gpu-worker", SERVER, SERVER, "pi-ai-hat"]);
+    let world = fleet.world();
+    let plan = fleet.survey(&world).await.plan().unwrap();
+    let names =
+        plan.stages.iter().map(|stage| stage.changes.iter().map(|it| it.host.name.as_str()).collect::<String>());
+    assert_eq!(names.collect::<Vec<_>>(), ["fg", "bd", "ce", "a", "h"]);
+    roll(&world, &plan).await;
+    assert_eq!(world.most_on_trial.get(), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_obstacle_refuses_the_plan() {
+    fn server<'a>(survey: &'a mut Survey) -> &'a mut Machine {
+        survey.machines.get_mut("a").unwrap().as_mut().unwrap()
+    }
+    let fleet = Fleet::of(&[SERVER, "worker"]);
+    let refused = async |words: &str, change: fn(&mut Survey)| {
+        let mut survey = fleet.survey(&fleet.world()).await;
+        change(&mut survey);
+        let obstacles = survey.plan().unwrap_err();
+        assert!(matches!(&obstacles[..], [only] if only.starts_with(words)), "{obstacles:?}");
+    };
+    refused("b: it has never registered", |it| _ = it.members.remove("b")).await;
+    refused("b: it is not Ready", |it| it.members.get_mut("b").unwrap().kubelet = Some(false)).await;
+    refused("b: cannot check it over ssh: no", |it| _ = it.machines.insert("b".into(), Err("no".into()))).await;
+    refused("b: it must reboot", |it| it.systems.get_mut("b").unwrap().boots_once = false).await;
+    refused("a: it does not run its boot default", |it| server(it).default = "other".into()).await;
+    refused("a: k3s cannot go from 1.33 to 1.35", |it| server(it).k3s = Some(33)).await;
+    refused("a: k3s cannot go from 1.36 to 1.35", |it| server(it).k3s = Some(36)).await;
+    refused("a: it does not tell its version", |it| server(it).k3s = None).await;
+    refused("b: its k3s 1.35 would be newer than that of a", |it| {
+        server(it).k3s = it.systems.remove("a").and(Some(34))
+    })
+    .await;
+    refused("b: no server tells its version", |it| server(it).k3s = it.systems.remove("a").and(None)).await;
+    refused("a: another system is on trial", |it| {
+        server(it).trial =
+            Some(Trial { has_begun: true, system: "other".into(), boot: String::new(), note: "-".into() });
+    })
+    .await;
+}

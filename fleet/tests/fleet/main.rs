@@ -1,0 +1,23 @@
+//! `hatrack-fleet` as its user runs it. `tests/machine` has the cases that boot.
+
+#![allow(clippy::expect_used, clippy::panic, clippy::unwrap_used, reason = "a helper of a test fails the test")]
+
+mod netboot;
+mod power;
+mod pull;
+mod update;
+
+use hatrack_fake_fleet::{Desk, Lan};
+
+fn desk() -> Desk {
+    Desk::new(env!("CARGO_BIN_EXE_hatrack-fleet"))
+}
+
+/// Without root, the test is skipped.
+async fn lan() -> Option<Lan> {
+    if !nix::unistd::geteuid().is_root() {
+        hatrack_fixtures::skip("a network namespace needs root");
+        return None;
+    }
+    Some(Lan::start().await)
+}

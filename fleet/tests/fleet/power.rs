@@ -1,0 +1,119 @@
+//! Power against the emulators of OpenStack and OpenIPMI, each in a network namespace.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::ensure;
+use hatrack_fake_fleet::{Desk, Lan, Run};
+use hatrack_testbed::{cached, soon};
+use serde_json::json;
+use tokio::time::sleep;
+
+const SUSHY: &str = "2.2.0";
+
+struct Bmc {
+    _emulator: Run,
+    desk: Desk,
+    lan: Lan,
+}
+
+impl Bmc {
+    async fn start(script: &str, argument: PathBuf) -> Option<Self> {
+        let (lan, desk) = (crate::lan().await?, crate::desk());
+        desk.stand_in("sops", r#"[[ $* = 'decrypt --extract ["bmc-gpu-'?'"] '*/hosts/secrets.yaml ]] && cat password"#);
+        desk.write("password", "two words\n");
+        for file in ["ipxe.efi", "kernel", "initrd", "cmdline"] {
+            desk.write(&format!("installer/{file}"), "");
+        }
+        let mut command = desk.here(lan.on_desk("bash"));
+        command.args(["-c", script, "bmc"]).arg(argument);
+        let bmc = Self { _emulator: Run::start(command), desk, lan };
+        bmc.until("ss -Hltun", "127.0.0.1").await;
+        Some(bmc)
+    }
+
+    fn fleet(&self, words: &str) -> Run {
+        self.desk.fleet_on(&self.lan, words)
+    }
+
+    /// Waits until a command prints a text.
+    async fn until(&self, command: &str, text: &str) {
+        let printed =
+            async || self.desk.here(self.lan.on_desk("bash")).args(["-c", command]).output().await.unwrap().stdout;
+        soon(text, async {
+            while !String::from_utf8_lossy(&printed().await).contains(text) {
+                sleep(Duration::from_millis(500)).await;
+            }
+        })
+        .await;
+    }
+}
+
+fn sushy() -> anyhow::Result<PathBuf> {
+    cached("sushy-tools", SUSHY, |folder| {
+        let mut pip = std::process::Command::new("python3");
+        let output =
+            pip.args(["-m", "pip", "install", &format!("sushy-tools=={SUSHY}"), "--target"]).arg(folder).output()?;
+        ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        Ok(())
+    })
+}
+
+#[tokio::test]
+async fn redfish_switches_only_the_system_of_the_host_at_a_known_bmc() {
+    let Some(bmc) = Bmc::start(include_str!("redfish.sh"), sushy().unwrap()).await else { return };
+    let declare = |number: u8, fingerprint: Option<&str>| {
+        let power = json!({"by": "redfish", "address": "127.0.0.1", "user": "admin", "fingerprint": fingerprint});
+        let id = (number < 4).then(|| format!("4c4c4544-0042-3510-8051-00000000000{number}"));
+        bmc.desk.declare(&format!("gpu-{number}"), &json!({"power": power, "hardwareId": id, "founds": true}));
+    };
+    let fingerprint =
+        bmc.desk.shell("openssl x509 -in bmc.pem -noout -fingerprint -sha256 | cut -d = -f 2 | tr -d '\\n'").await;
+    for wrong in [None, Some("00")] {
+        declare(1, wrong);
+        bmc.fleet("power on gpu-1").ends(1, &fingerprint.replace(':', "").to_lowercase()).await;
+    }
+    assert!(!bmc.desk.read("log").contains("/redfish/"));
+    (1..=4).for_each(|number| declare(number, Some(&fingerprint)));
+    let said = bmc.fleet("power status").ends(1, "gpu-1: off\ngpu-2: on\nerror: gpu-3: 0 systems of its BMC fit").await;
+    assert!(said.contains("gpu-4: 2 systems of its BMC fit"), "{said}");
+
+    bmc.fleet("power off gpu-2").ends(2, "hint: --force cuts the power").await;
+    bmc.fleet("power off --force --dry-run gpu-2").ends(0, "would be switched off").await;
+    bmc.fleet("netboot -i br0 --power gpu-2").ends(2, "gpu-2: on already").await;
+    assert!(!bmc.desk.read("log").contains("POST"));
+    bmc.fleet("power off --force gpu-2").ends(0, "gpu-2: switched off").await;
+    bmc.fleet("netboot -i br0 --power gpu-1").ends(2, "gpu-1: switched on").await;
+    let state = "curl -ksLu 'admin:two words' https://127.0.0.1/redfish/v1/Systems/{one,two} |
+                 jq -j '.PowerState, .Boot.BootSourceOverrideTarget, .Boot.BootSourceOverrideMode'";
+    bmc.until(state, "OnPxeUEFIOff").await;
+    bmc.fleet("power cycle --force gpu-1").ends(0, "gpu-1: restarted").await;
+    bmc.desk.write("password", "wrong");
+    bmc.fleet("power status gpu-1").ends(1, "its BMC refuses the login").await;
+}
+
+#[tokio::test]
+async fn ipmi_switches_a_machine_and_sets_its_next_boot() {
+    let Some(bmc) = Bmc::start(include_str!("ipmi.sh"), PathBuf::new()).await else { return };
+    bmc.desk
+        .declare("gpu-1", &json!({"power": {"by": "ipmi", "address": "127.0.0.1", "user": "admin"}, "founds": true}));
+    bmc.fleet("netboot -i br0 --power gpu-1").ends(2, "gpu-1: switched on").await;
+    assert_eq!(bmc.desk.read("power") + &bmc.desk.read("boot"), "1\npxe\n");
+    bmc.fleet("power off --force gpu-1").ends(0, "gpu-1: switched off").await;
+    assert_eq!(bmc.desk.read("power"), "0\n");
+    bmc.desk.write("password", "wrong");
+    bmc.fleet("power on gpu-1").ends(1, "hint: check address, user and password").await;
+}
+
+#[tokio::test]
+async fn wake_on_lan_sends_the_magic_packet_and_cannot_switch_off() {
+    let (desk, machine) = (crate::desk(), tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap());
+    let power = json!({"by": "wake-on-lan", "address": machine.local_addr().unwrap()});
+    desk.declare("gpu-1", &json!({"power": power, "macAddresses": ["01:02:03:04:05:a6"]}));
+    desk.fleet("power on gpu-1").ends(0, "gpu-1: wake-up packet sent").await;
+    let mut packet = Vec::with_capacity(200);
+    soon("the packet", machine.recv_buf(&mut packet)).await.unwrap();
+    assert_eq!(packet.split_at(6), (&[0xff; 6][..], &[1, 2, 3, 4, 5, 0xa6].repeat(16)[..]));
+    desk.fleet("power off --force gpu-1").ends(2, "can only switch it on").await;
+    desk.fleet("power off").ends(2, "required arguments were not provided").await;
+}

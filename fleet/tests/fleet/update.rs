@@ -1,0 +1,138 @@
+//! Updates against a real API server, operator, agents and kubectl. The cases share one cluster, which takes long to start.
+
+use hatrack_fake_fleet::{Desk, Rack};
+use hatrack_testbed::{Server, program};
+use serde_json::json;
+
+const HOSTS: [&str; 3] = ["control-1", "gpu-1", "gpu-2"];
+const UPDATE: &str = "update --yes --settle 1s --pause 1s";
+
+/// The Nodes and ClusterNodes that are cordoned.
+async fn cordons(desk: &Desk) -> String {
+    let names = "{range .items[?(@.spec.unschedulable==true)]}{.kind}/{.metadata.name} {end}";
+    desk.shell(&format!("kubectl get nodes,clusternodes --output 'jsonpath={names}'")).await
+}
+
+/// What was done to the machines since the last call.
+fn calls(desk: &Desk) -> String {
+    let calls = desk.read("calls");
+    desk.write("calls", "");
+    calls.lines().filter(|line| !line.starts_with("nix")).collect::<Vec<_>>().join(", ")
+}
+
+#[tokio::test]
+async fn a_cluster_is_updated_and_each_fault_stops_the_run() {
+    let (agent, operator) = (program("hatrack-agent").unwrap(), program("hatrack-operator").unwrap());
+    let mut rack = Rack::start(crate::desk(), &operator).await;
+    for (name, class) in HOSTS.into_iter().zip(["control-plane", "gpu-worker", "gpu-worker"]) {
+        rack.add(&agent, name, class).await;
+        rack.desk.set_system(name, "second", if name == "gpu-2" { "first" } else { "second" });
+    }
+    let desk = &rack.desk;
+    nothing_changes_before_the_copy_is_done(desk).await;
+    the_api_may_be_away_while_the_server_restarts(&rack).await;
+    a_refused_drain_changes_nothing(desk).await;
+    a_missing_device_brings_the_old_system_back(desk).await;
+    the_next_run_continues_the_trial_of_a_killed_one(desk).await;
+    the_cordon_of_a_person_stays(desk).await;
+    a_running_node_is_neither_switched_off_nor_installed(desk).await;
+}
+
+async fn nothing_changes_before_the_copy_is_done(desk: &Desk) {
+    let plan = "1. 1 machine at a time\n  control-1  reboots\n2. 1 machine at a time\n  gpu-1  reboots\n\
+                3. 1 machine at a time\n  gpu-2  switches without a reboot\nWith 1 server, the API is away";
+    desk.fleet("update --dry-run").ends(0, plan).await;
+    desk.fleet("update").ends(2, "Update 3 machines? [y/N] \nerror: the answer was not yes").await;
+    desk.fleet("update gpu-9").ends(2, "the flake has no host gpu-9").await;
+    desk.fleet("update --timeout 0s").ends(2, "from 1s to 24h").await;
+    assert_eq!(desk.read("calls"), "");
+    assert_eq!(desk.shell("kubectl get lease -n society-system hatrack.update --ignore-not-found").await, "");
+    for (step, words) in [("build", "a host does not build"), ("copy", "cannot copy the system")] {
+        desk.write(&format!("{step}.fails"), "");
+        desk.fleet(UPDATE).ends(2, words).await;
+        desk.shell("rm ./*.fails").await;
+    }
+    assert_eq!(calls(desk), "");
+}
+
+async fn the_api_may_be_away_while_the_server_restarts(rack: &Rack) {
+    let desk = &rack.desk;
+    desk.shell("mkfifo control-1/gate; echo 'read <gate' >control-1/on-begin").await;
+    let mut run = desk.fleet("update --settle 1s control-1");
+    run.types("y").await;
+    run.says("control-1: starting the new system").await;
+    assert_eq!(cordons(desk).await, "Node/control-1 ClusterNode/control-1 ");
+    desk.fleet(UPDATE).ends(2, "another update is running: process").await;
+    rack.plane.kill(Server::ApiServer).unwrap();
+    desk.shell("echo >control-1/gate").await;
+    run.says("on trial: cannot ask the cluster").await;
+    assert_eq!(calls(desk), "control-1 begin");
+    rack.plane.start(Server::ApiServer).await.unwrap();
+    run.ends(0, "Updated 1 of 1 machine.").await;
+    assert_eq!((&*calls(desk), &*cordons(desk).await), ("control-1 keep", ""));
+}
+
+/// kubectl refuses to evict a pod that nothing would create again.
+async fn a_refused_drain_changes_nothing(desk: &Desk) {
+    desk.shell(r#"kubectl run precious --image none --overrides '{"spec": {"nodeName": "gpu-1"}}'"#).await;
+    let said = desk.fleet(UPDATE).ends(1, "gpu-1  not changed: the drain did not end").await;
+    assert!(said.contains("default/precious") && said.contains("gpu-2  not begun"), "{said}");
+    assert_eq!((&*calls(desk), &*cordons(desk).await), ("", ""));
+    desk.shell("kubectl delete pod precious --force").await;
+}
+
+async fn a_missing_device_brings_the_old_system_back(desk: &Desk) {
+    desk.write("gpu-1/on-begin", "mkdir -p away; mv tree/sys/bus/pci/devices/* away");
+    desk.write("gpu-1/on-back", "mv away/* tree/sys/bus/pci/devices; rm on-begin on-back");
+    let mut run = desk.fleet(UPDATE);
+    run.says("gpu-1: on trial: 0 of 1 devices are Ready").await;
+    run.interrupt();
+    run.ends(1, "gpu-1  back on the old system: interrupted\n  gpu-2  not begun\nThe log of gpu-1: ssh root@127.0.1.2")
+        .await;
+    assert_eq!((&*calls(desk), &*cordons(desk).await), ("gpu-1 begin, gpu-1 back", ""));
+}
+
+async fn kill_during_the_trial(desk: &Desk) {
+    let mut run = desk.fleet("update --yes --settle 1h gpu-1");
+    run.says("gpu-1: on trial").await;
+    run.kill().await;
+    let expired = r#"{"spec": {"renewTime": "2020-01-01T00:00:00.000000Z"}}"#;
+    desk.shell(&format!("kubectl patch lease -n society-system hatrack.update --patch '{expired}'")).await;
+}
+
+async fn the_next_run_continues_the_trial_of_a_killed_one(desk: &Desk) {
+    kill_during_the_trial(desk).await;
+    desk.fleet(UPDATE).ends(0, "gpu-1  continues its trial").await;
+    assert_eq!((&*calls(desk), &*cordons(desk).await), ("gpu-1 begin, gpu-1 keep, gpu-2 begin, gpu-2 keep", ""));
+    desk.fleet("update").ends(0, "Up to date: control-1, gpu-1, gpu-2").await;
+}
+
+async fn the_cordon_of_a_person_stays(desk: &Desk) {
+    desk.shell("kubectl cordon gpu-1").await;
+    desk.set_system("gpu-1", "third", "third");
+    kill_during_the_trial(desk).await;
+    desk.fleet("update --uncordon").ends(0, "Uncordoned gpu-1").await;
+    assert_eq!(cordons(desk).await, "Node/gpu-1 ");
+}
+
+async fn a_running_node_is_neither_switched_off_nor_installed(desk: &Desk) {
+    for name in ["gpu-1", "gpu-2", "gpu-3"] {
+        desk.declare(name, &json!({"power": {"by": "ipmi", "address": "127.0.0.1", "user": "admin"}}));
+    }
+    desk.fleet("power off --dry-run gpu-1 gpu-2").ends(2, "gpu-2 is Ready and not drained").await;
+    desk.fleet("power off --dry-run gpu-1").ends(0, "gpu-1: would be switched off").await;
+    desk.shell(r#"kubectl run late --image none --overrides '{"spec": {"nodeName": "gpu-1"}}'"#).await;
+    desk.fleet("power cycle --dry-run gpu-1").ends(2, "gpu-1 is Ready and not drained").await;
+
+    desk.fleet("netboot -i lo --dry-run --again gpu-1").ends(2, "gpu-1 is a running node").await;
+    let node = json!({"apiVersion": "society.zeta.io/v1alpha1", "kind": "ClusterNode", "metadata": {"name": "gpu-3"}, "spec": {"class": "worker"}});
+    desk.shell(&format!("kubectl create --filename - <<<'{node}'")).await;
+    desk.fleet("netboot -i lo --dry-run gpu-3").ends(0, "These machines get the installer").await;
+    let registered = json!({"status": {"identity": {"hostname": "gpu-3"}}});
+    desk.shell(&format!("kubectl patch clusternode gpu-3 --subresource status --type merge --patch '{registered}'"))
+        .await;
+    desk.fleet("netboot -i lo --dry-run gpu-3")
+        .ends(2, "gpu-3 is installed already\nhint: to erase it, add --again gpu-3")
+        .await;
+    desk.fleet("netboot -i lo --dry-run --again gpu-3").ends(0, "These machines get the installer").await;
+}

@@ -1,0 +1,8 @@
+{ lib, ... }:
+{
+  hatrack = {
+    host.address = "10.99.0.35";
+  };
+  hardware.facter.reportPath = lib.mkIf (builtins.pathExists ./facter.json) ./facter.json;
+  system.stateVersion = "26.05";
+}
