@@ -96,6 +96,11 @@ keep() {
 
 back() {
   load || return 0
+  if [[ $how != no-way-back && $phase != keeping && ! $profile -ef $old ]]; then
+    make_default "$(readlink -f $profile)"
+    close "somebody has chosen the boot default by hand: the trial of $new is over"
+    return
+  fi
   local was=$phase
   # A full disk must not keep the new system alive.
   save returning || true
@@ -114,8 +119,7 @@ back() {
   fi
   # It fails if no entry is set. One that stays names an entry that is removed next.
   [ "$how" != reboot ] || bootctl set-oneshot '' 2>/dev/null || true
-  # Somebody may have switched to a third system since the reboot.
-  make_default "$(readlink -f /run/current-system)"
+  make_default "$old"
   close "took $new back"
 }
 

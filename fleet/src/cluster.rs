@@ -1,6 +1,6 @@
 //! What the cluster says about its machines, and cordons.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::time::Duration;
 
@@ -39,7 +39,7 @@ pub struct Member {
     pub hardware_id: Option<String>,
     pub addresses: Vec<String>,
     pub mac_addresses: Vec<String>,
-    pub ready_devices: BTreeSet<String>,
+    pub devices: BTreeMap<String, HealthState>,
     pub hats: Vec<Hat>,
     /// Whether its kubelet is Ready; `None` without a Node.
     pub kubelet: Option<bool>,
@@ -67,7 +67,7 @@ impl Member {
             status.worn.iter().flatten().any(|worn| worn.binding == binding && worn.state == WornState::Running)
         };
         let hats = status.hats.iter().flatten().filter(|hat| hat.is_worn());
-        let devices = status.devices.iter().flatten().filter(|device| device.health.state == HealthState::Ready);
+        let devices = status.devices.iter().flatten();
         let is_cordoned = node.map_or(machine.spec.unschedulable, |node| node.spec.as_ref()?.unschedulable);
         let cordon = if is_marked(machine) || node.is_some_and(is_marked) {
             Some(Cordon::OfUpdate)
@@ -82,7 +82,7 @@ impl Member {
             hardware_id: machine.spec.hardware_id.clone(),
             addresses: identity.addresses.clone(),
             mac_addresses: status.interfaces.iter().flatten().filter_map(|port| port.mac.clone()).collect(),
-            ready_devices: devices.map(|device| device.name.clone()).collect(),
+            devices: devices.map(|device| (device.name.clone(), device.health.state)).collect(),
             hats: hats
                 .map(|hat| Hat { binding: hat.binding.clone(), name: hat.name.clone(), runs: runs(&hat.binding) })
                 .collect(),

@@ -41,7 +41,7 @@ pub async fn output(command: &mut Command) -> Result<String> {
     }
     let errors = String::from_utf8_lossy(&output.stderr);
     let lines: Vec<_> = errors.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
-    let last = lines[lines.len().saturating_sub(3)..].join("; ");
+    let last = lines[lines.len().saturating_sub(3)..].join("; ").replace(":; ", ": ");
     let message = if last.is_empty() { format!("{program} ended with {}", output.status) } else { last };
     Err(Failed { status: output.status.code(), message }.into())
 }

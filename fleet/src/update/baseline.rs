@@ -1,10 +1,11 @@
 //! How good a machine was before its update, and whether it is as good again.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Result, bail, ensure};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use hatrack_api::cluster_node::HealthState;
 use serde::{Deserialize, Serialize};
 
 use super::machine::Machine;
@@ -15,7 +16,8 @@ use crate::cluster::Member;
 pub struct Baseline {
     pub boot: String,
     pub k3s: Option<u32>,
-    devices: BTreeSet<String>,
+    /// Those that could be used.
+    devices: BTreeMap<String, HealthState>,
     bindings: BTreeSet<String>,
     failed: BTreeSet<String>,
     had_kubelet: bool,
@@ -27,7 +29,7 @@ impl Baseline {
         Self {
             boot: machine.boot.clone(),
             k3s: machine.k3s,
-            devices: member.ready_devices.clone(),
+            devices: member.devices.clone().into_iter().filter(|(_, state)| *state != HealthState::Unusable).collect(),
             bindings: member.hats.iter().filter(|hat| hat.runs).map(|hat| hat.binding.clone()).collect(),
             failed: machine.failed.clone(),
             had_kubelet: member.kubelet.is_some(),
@@ -54,9 +56,12 @@ impl Baseline {
         ensure!(member.boot.as_ref() == Some(&machine.boot), "it has not registered since its boot");
         ensure!(member.is_ready, "it is not Ready");
         ensure!(member.kubelet == Some(true) || !self.had_kubelet, "its kubelet is not Ready");
-        let missing = joined(self.devices.difference(&member.ready_devices));
-        let ready = self.devices.intersection(&member.ready_devices).count();
-        ensure!(missing.is_empty(), "{ready} of {} devices are Ready; not {missing}", self.devices.len());
+        let worse = self.devices.iter().filter_map(|(name, before)| match member.devices.get(name) {
+            None => Some(format!("{name} is missing")),
+            Some(now) => (now > before).then(|| format!("{name} is {}", now.as_str())),
+        });
+        let worse: Vec<_> = worse.collect();
+        ensure!(worse.is_empty(), "{} of {} devices got worse: {}", worse.len(), self.devices.len(), joined(&worse));
         let stopped = member.hats.iter().filter(|hat| !hat.runs && self.bindings.contains(&hat.binding));
         let stopped = joined(stopped.map(|hat| &hat.name));
         ensure!(stopped.is_empty(), "the hat {stopped} does not run");

@@ -55,7 +55,7 @@ impl Timing {
     }
 
     fn poll(self) -> Duration {
-        (self.settle / 10).clamp(Duration::from_millis(200), Duration::from_secs(5))
+        (self.settle / 5).clamp(Duration::from_millis(200), Duration::from_secs(5))
     }
 }
 

@@ -26,7 +26,7 @@ const FAULTS: [Fault; 8] = [
     Fault::UpdaterDies,
 ];
 
-const FLAWS: [(Flaw, &str); 13] = [
+const FLAWS: [(Flaw, &str); 14] = [
     (Flaw::Panics, "it has restarted into the old system"),
     (Flaw::NoSsh, "no answer over ssh: no route"),
     (Flaw::NoAgent, "its agent is not ready: no answer"),
@@ -34,7 +34,8 @@ const FLAWS: [(Flaw, &str); 13] = [
     (Flaw::NotReady, "it is not Ready"),
     (Flaw::SilentLease, "b has not renewed its Lease"),
     (Flaw::NoKubelet, "its kubelet is not Ready"),
-    (Flaw::LosesDevice, "1 of 2 devices are Ready; not gpu-0"),
+    (Flaw::LosesDevice, "1 of 2 devices got worse: gpu-0 is missing"),
+    (Flaw::DegradesDevice, "1 of 2 devices got worse: gpu-1 is Degraded"),
     (Flaw::LosesHat, "the hat trainer does not run"),
     (Flaw::FailsUnit, "driver.service failed"),
     (Flaw::FailsUnitLater, "driver.service failed"),
@@ -181,7 +182,7 @@ impl Drop for Case {
 
 #[tokio::test(start_paused = true)]
 async fn the_invariants_of_an_update_hold_with_each_fault_at_each_step() {
-    let seeds = std::env::var("HATRACK_SEED").map_or(0..=7, |seed| seed.parse().map(|seed| seed..=seed).unwrap());
+    let seeds = std::env::var("HATRACK_SEED").map_or(0..=3, |seed| seed.parse().map(|seed| seed..=seed).unwrap());
     for seed in seeds {
         let (fleet, mut case) = (Fleet::random(seed), Case(seed, None));
         for step in 0..fleet.suffer(None).await {

@@ -17,7 +17,7 @@ allowed_auths_admin md5
 guid a123456789abcdefa123456789abcdef
 endlan
 chassis_control "$PWD/chassis"
-user 2 true "admin" "two words" admin 10 md5
+user 2 true "admin" "s3cret!" admin 10 md5
 LAN
 printf '%s\n' 'mc_setbmc 0x20' 'mc_add 0x20 0 no-device-sdrs 0x23 9 8 0x9f 0x1291 0xf02' 'mc_enable 0x20' >commands
 exec ipmi_sim --config-file lan.conf --command-file commands --state-dir . --nostdio

@@ -21,7 +21,7 @@ impl Bmc {
     async fn start(script: &str, argument: PathBuf) -> Option<Self> {
         let (lan, desk) = (crate::lan().await?, crate::desk());
         desk.stand_in("sops", r#"[[ $* = 'decrypt --extract ["bmc-gpu-'?'"] '*/hosts/secrets.yaml ]] && cat password"#);
-        desk.write("password", "two words\n");
+        desk.write("password", "s3cret!\n");
         for file in ["ipxe.efi", "kernel", "initrd", "cmdline"] {
             desk.write(&format!("installer/{file}"), "");
         }
@@ -84,7 +84,7 @@ async fn redfish_switches_only_the_system_of_the_host_at_a_known_bmc() {
     assert!(!bmc.desk.read("log").contains("POST"));
     bmc.fleet("power off --force gpu-2").ends(0, "gpu-2: switched off").await;
     bmc.fleet("netboot -i br0 --power gpu-1").ends(2, "gpu-1: switched on").await;
-    let state = "curl -ksLu 'admin:two words' https://127.0.0.1/redfish/v1/Systems/{one,two} |
+    let state = "curl -ksLu 'admin:s3cret!' https://127.0.0.1/redfish/v1/Systems/{one,two} |
                  jq -j '.PowerState, .Boot.BootSourceOverrideTarget, .Boot.BootSourceOverrideMode'";
     bmc.until(state, "OnPxeUEFIOff").await;
     bmc.fleet("power cycle --force gpu-1").ends(0, "gpu-1: restarted").await;
@@ -95,6 +95,8 @@ async fn redfish_switches_only_the_system_of_the_host_at_a_known_bmc() {
 #[tokio::test]
 async fn ipmi_switches_a_machine_and_sets_its_next_boot() {
     let Some(bmc) = Bmc::start(include_str!("ipmi.sh"), PathBuf::new()).await else { return };
+    // The simulator does not list its ciphers, for which ipmitool would wait ten seconds.
+    bmc.desk.stand_in("ipmitool", r#"exec /usr/bin/ipmitool -C 3 "$@""#);
     bmc.desk
         .declare("gpu-1", &json!({"power": {"by": "ipmi", "address": "127.0.0.1", "user": "admin"}, "founds": true}));
     bmc.fleet("netboot -i br0 --power gpu-1").ends(2, "gpu-1: switched on").await;

@@ -3,7 +3,7 @@
 set -e
 export PYTHONPATH=$1
 openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=bmc -keyout key.pem -out bmc.pem
-python3 -c 'import bcrypt; print("admin:" + bcrypt.hashpw(b"two words", bcrypt.gensalt(4)).decode())' >users
+python3 -c 'import bcrypt; print("admin:" + bcrypt.hashpw(b"s3cret!", bcrypt.gensalt(4)).decode())' >users
 cat >sushy.conf <<CONF
 SUSHY_EMULATOR_AUTH_FILE = "$PWD/users"
 SUSHY_EMULATOR_STATE_DIR = "$PWD/state"

@@ -82,10 +82,10 @@ async fn a_refused_drain_changes_nothing(desk: &Desk) {
 }
 
 async fn a_missing_device_brings_the_old_system_back(desk: &Desk) {
-    desk.write("gpu-1/on-begin", "mkdir -p away; mv tree/sys/bus/pci/devices/* away");
+    desk.write("gpu-1/on-begin", "mkdir -p away; mv tree/sys/bus/pci/devices/0000:1b:00.0 away");
     desk.write("gpu-1/on-back", "mv away/* tree/sys/bus/pci/devices; rm on-begin on-back");
     let mut run = desk.fleet(UPDATE);
-    run.says("gpu-1: on trial: 0 of 1 devices are Ready").await;
+    run.says("gpu-1: on trial: 1 of 8 devices got worse").await;
     run.interrupt();
     run.ends(1, "gpu-1  back on the old system: interrupted\n  gpu-2  not begun\nThe log of gpu-1: ssh root@127.0.1.2")
         .await;

@@ -44,11 +44,10 @@ impl Rack {
         }
     }
 
-    /// Adds a member of Kubernetes with one GPU, and waits until it is Ready. It runs the system `first`, with the boot hash `first`.
+    /// Adds a member of Kubernetes with eight GPUs, and waits until it is Ready. It runs the system `first`, with the boot hash `first`.
     /// Its files are in the folder `name` of the desk.
     pub async fn add(&mut self, agent: &Path, name: &str, class: &str) {
-        let (desk, tree) = (&self.desk, machine_copy("desktop-radeon").unwrap());
-        tree.write("proc/sys/kernel/random/boot_id", "5e0b7a90-0f9c-4f0b-92f1-3a8e1b7a2c44\n").unwrap();
+        let (desk, tree) = (&self.desk, machine_copy("server-8gpu").unwrap());
         let (role, binding) = access::node(name);
         let node = json!({"metadata": {"name": name}, "status": {"conditions": [{"type": "Ready", "status": "True"}]}});
         let create = PostParams::default();

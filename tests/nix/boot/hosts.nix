@@ -98,6 +98,8 @@ hosts
   phones-1-changed = generation "phones-1" { hatrack.agent.expects.phones = 3; };
   # Its kernel finds nothing to start, and panics.
   phones-2-broken = generation "phones-2" { boot.kernelParams = [ "rdinit=/missing" ]; };
+  phones-2-changed = generation "phones-2" { hatrack.agent.expects.phones = 3; };
+  phones-2-quiet = generation "phones-2" { boot.kernelParams = [ "quiet" ]; };
   installer = lib.nixosSystem {
     modules = [
       stand-ins

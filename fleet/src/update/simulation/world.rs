@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
+use hatrack_api::cluster_node::HealthState;
 use jiff::Timestamp;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep};
@@ -31,6 +32,7 @@ pub enum Flaw {
     SilentLease,
     NoKubelet,
     LosesDevice,
+    DegradesDevice,
     LosesHat,
     FailsUnit,
     FailsUnitLater,
@@ -254,12 +256,14 @@ impl World {
         let is_cut_off =
             self.computers.borrow().values().any(|it| it.shows(Flaw::CutsOthersOff) && !std::ptr::eq(it, computer));
         let renews = computer.is_up() && !computer.shows(Flaw::SilentLease) && !is_cut_off;
+        let second = if computer.shows(Flaw::DegradesDevice) { HealthState::Degraded } else { HealthState::Ready };
+        let gpus = [("gpu-0".into(), HealthState::Degraded), ("gpu-1".into(), second)];
         Member {
             is_ready: !computer.shows(Flaw::NotReady),
             is_control_plane: computer.serves,
             boot: Some(computer.machine.boot.clone()).filter(|_| !computer.shows(Flaw::NeverRegisters)),
             renewed: Timestamp::from_second(self.calls.get().try_into().unwrap()).ok().filter(|_| renews),
-            ready_devices: (u8::from(computer.shows(Flaw::LosesDevice))..2).map(|gpu| format!("gpu-{gpu}")).collect(),
+            devices: gpus.into_iter().skip(computer.shows(Flaw::LosesDevice).into()).collect(),
             hats: vec![Hat { binding: "1".into(), name: "trainer".into(), runs: !computer.shows(Flaw::LosesHat) }],
             kubelet: Some(!computer.shows(Flaw::NoKubelet)),
             ..Member::default()

@@ -158,4 +158,14 @@ async fn silence_or_a_power_cut_at_any_step_of_a_trial_leaves_a_system_that_was_
         machine.run(&format!("{TRIAL} begin /nix/store/{tried} switch 900")).await.unwrap();
         assert_eq!(after(format!("echo {step} >/run/steps-left; {TRIAL} keep")).await, left, "{step}");
     }
+
+    let by_hand = "nix-env --profile /nix/var/nix/profiles/system --set /nix/store";
+    machine
+        .run(&format!("{TRIAL} begin /nix/store/second switch 900 && {by_hand}/second && {TRIAL} back"))
+        .await
+        .unwrap();
+    assert_eq!(settled(&machine).await, "second", "the choice of a person stays");
+    is_refused(&machine, "begin /nix/store/second switch 60", "runs already").await;
+    machine.run(&format!("{by_hand}/first")).await.unwrap();
+    is_refused(&machine, "begin /nix/store/panics reboot 60", "is not the boot default").await;
 }
