@@ -248,7 +248,7 @@ async fn each_obstacle_refuses_the_plan() {
     refused("a: k3s cannot go from 1.36 to 1.35", |it| server(it).k3s = Some(36)).await;
     refused("a: it does not tell its version", |it| server(it).k3s = None).await;
     refused("b: its k3s 1.35 would be newer than that of a", |it| {
-        server(it).k3s = it.systems.remove("a").and(Some(34))
+        server(it).k3s = it.systems.remove("a").and(Some(34));
     })
     .await;
     refused("b: no server tells its version", |it| server(it).k3s = it.systems.remove("a").and(None)).await;

@@ -97,7 +97,7 @@ fn advise(change: &Change, outcome: &Outcome, ssh: &str) {
         (Left::Untouched, _) => {}
         (Left::Unknown, How::NoWayBack) => say(format!("Choose the older generation in the boot menu of {name}.")),
         (Left::Unknown, _) => {
-            say(format!("A restart boots the default system of {name}: nix run .#power -- cycle {name}"))
+            say(format!("A restart boots the default system of {name}: nix run .#power -- cycle {name}"));
         }
         (Left::Old | Left::New, _) => say(format!("The log of {name}: {ssh} journalctl --since -1h")),
     }

@@ -18,7 +18,7 @@ use crate::update::plan::{Change, How};
 use crate::update::rollout::{Action, Outcome, Site, Timing};
 
 pub const TIMING: Timing =
-    Timing { timeout: Duration::from_secs(60), settle: Duration::from_secs(30), pause: Duration::from_secs(10) };
+    Timing { timeout: Duration::from_mins(1), settle: Duration::from_secs(30), pause: Duration::from_secs(10) };
 const BOOT: Duration = Duration::from_secs(8);
 
 /// What is wrong with the new system of a machine.
@@ -53,6 +53,7 @@ pub enum Fault {
     UpdaterDies,
 }
 
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct Computer {
     pub machine: Machine,
     pub flaw: Option<Flaw>,
