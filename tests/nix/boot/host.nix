@@ -84,6 +84,7 @@
       # Emulated, the kernel's tests of its own ciphers take from ten seconds to minutes, and udev waits for them.
       "cryptomgr.notests"
       # A start that is slow because the machine below is busy is no failure.
+      "systemd.default_device_timeout_sec=900"
       "systemd.default_timeout_start_sec=900"
       "systemd.show_status=error"
       "systemd.journald.forward_to_console=1"
