@@ -37,9 +37,9 @@ scripts: rust go setup
 
 # What hatrack costs, beside its targets. Root is needed for uevents. TOPICS=--help lists what can be measured alone.
 bench: rust go setup
-	cargo build --profile packaged --package hatrack --package hatrack-agent --package hatrack-operator --package hatrack-bench
+	cargo build --profile packaged --package hatrack --package hatrack-agent --package hatrack-operator --package hatrack-keeper --package hatrack-bench
 	ulimit -n "$$(ulimit -Hn)" && built="$${CARGO_TARGET_DIR:-target}/packaged" && \
-	HATRACK_AGENT="$$built/hatrack-agent" HATRACK_OPERATOR="$$built/hatrack-operator" HATRACK_CLI="$$built/hatrack" "$$built/hatrack-bench" $(TOPICS)
+	HATRACK_AGENT="$$built/hatrack-agent" HATRACK_OPERATOR="$$built/hatrack-operator" HATRACK_KEEPER="$$built/hatrack-keeper" HATRACK_CLI="$$built/hatrack" "$$built/hatrack-bench" $(TOPICS)
 
 # The pictures of docs/pictures.md.
 pictures: rust

@@ -39,6 +39,7 @@
           hatrack-agent
           hatrack-init
           hatrack-install
+          hatrack-keeper
           hatrack-operator
           ;
         default = pkgs.hatrack;

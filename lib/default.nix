@@ -72,6 +72,7 @@ rec {
         host.config.hatrack.host
         // {
           inherit (host.config.hatrack.cluster) founder network;
+          writesLedger = host.config.hatrack.ops.ledger.enable;
           disks = map (disk: disk.device) (lib.attrValues host.config.disko.devices.disk);
         }
       ) configurations;

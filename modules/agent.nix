@@ -14,7 +14,6 @@ let
   nvidia = config.hatrack.gpu.isNvidia;
 
   port = lib.toInt (lib.last (lib.splitString ":" cfg.settings.listen));
-  isV6 = lib.hasInfix ":";
 
   secretPath = import ../lib/secret-path.nix { inherit lib; };
   checked = import ../lib/checked-config.nix { inherit lib pkgs; };
@@ -214,13 +213,8 @@ in
       extraConfig = polkitRule;
     };
 
-    # These rules must precede those of NixOS, which accept the interfaces of pods. -I inserts each rule above the previous one.
-    networking.firewall.extraCommands = lib.mkIf (cfg.metricsFor != [ ]) ''
-      ip46tables -I nixos-fw -p tcp ! -i lo --dport ${toString port} -j nixos-fw-log-refuse
-      ${lib.concatMapStrings (address: ''
-        ${
-          if isV6 address then "ip6tables" else "iptables"
-        } -I nixos-fw -p tcp -s ${address} --dport ${toString port} -j nixos-fw-accept
-      '') cfg.metricsFor}'';
+    networking.firewall.extraCommands = lib.mkIf (cfg.metricsFor != [ ]) (
+      import ../lib/metrics-firewall.nix { inherit lib; } port cfg.metricsFor
+    );
   };
 }

@@ -5,6 +5,11 @@ final: _prev: {
     description = "Discovers the hardware of a machine and registers it in the cluster";
   };
 
+  hatrack-keeper = final.callPackage ./workspace.nix {
+    crate = "hatrack-keeper";
+    description = "Repairs machines from outside Kubernetes, by signed orders";
+  };
+
   hatrack-operator = final.callPackage ./workspace.nix {
     crate = "hatrack-operator";
     description = "Schedules hats on the machines of a cluster";

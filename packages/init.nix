@@ -5,6 +5,7 @@
   jq,
   lib,
   nix,
+  openssh,
   openssl,
   sops,
   writeShellApplication,
@@ -16,6 +17,7 @@ writeShellApplication {
     hatrack
     jq
     nix
+    openssh
     openssl
     sops
   ];

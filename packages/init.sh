@@ -46,7 +46,8 @@ fi
 export NIX_CONFIG=${NIX_CONFIG-}$'\n''extra-experimental-features = nix-command flakes'
 
 # The configuration of each host says which secrets it reads, and from which file: {"gpu-1": {"file": ".../secrets.yaml", "names": [...]}}
-hosts=$(nix eval --json .#nixosConfigurations --apply 'builtins.mapAttrs (_: host: host.config.hatrack.secrets.reads)') ||
+hosts=$(nix eval --json .#nixosConfigurations --apply 'builtins.mapAttrs (_: host:
+  host.config.hatrack.secrets.reads // { proposedSigner = host.config.hatrack.ops.proposedSigner or null; })') ||
   fail "a host of the flake does not evaluate, so its secrets are unknown" \
     "correct the error above, or remove the host from flake.nix until it is complete; \`git add\` new files. Nothing was written"
 mapfile -t names < <(jq --raw-output 'keys[]' <<<"$hosts")
@@ -119,6 +120,27 @@ file_of() {
 
 reads_nothing() { jq --exit-status --arg name "$1" '.[$name].names == []' <<<"$hosts" >/dev/null; }
 
+has_keeper() { jq --exit-status --arg name "$1" '.[$name].names | index(["keeper-key"])' <<<"$hosts" >/dev/null; }
+
+# keeper_key HOST: adds a key to the secrets in $work/new, unless the host has both halves of one. To remove keeper.pub rotates the key.
+keeper_key() {
+  local public=hosts/$1/keeper.pub
+  (umask 077 && jq --raw-output '."keeper-key" // ""' "$work/new" >"$work/keeper")
+  if [ -f "$public" ] && ssh-keygen -y -f "$work/keeper" >"$work/public" 2>/dev/null &&
+    grep --quiet --fixed-strings "$(cut --delimiter ' ' --fields 2 "$work/public")" "$public"; then return; fi
+  rm "$work/keeper"
+  ssh-keygen -q -t ed25519 -N '' -C "keeper-$1" -f "$work/keeper"
+  jq --rawfile key "$work/keeper" '."keeper-key" = $key' "$work/new" >"$work/with-key"
+  mv "$work/with-key" "$work/new"
+  mv "$work/keeper.pub" "$public"
+  say "created $public and its private key"
+}
+
+for name in "${names[@]}"; do
+  ! has_keeper "$name" || [ "$(file_of "$name")" = own ] ||
+    fail "$name has a keeper, whose key no other host may read" "set its hatrack.secrets.file to hosts/$name/secrets.yaml, or set hatrack.ops.keeper.keyFile"
+done
+
 random_token() { head --bytes 32 /dev/urandom | od --address-radix n --format x1 | tr --delete ' \n'; }
 
 # A host gets its key before it is installed, because its secrets are encrypted for that key. The installer copies the key to the machine.
@@ -187,6 +209,7 @@ for name in "${names[@]}"; do
     | ($own | with_entries(select(.key as $key | $all | has($key) | not)))
       + ($all | with_entries(select(.key as $key | $hosts[$name].names | index([$key]))))
     ' "$work/all" "$work/own" >"$work/new"
+  if has_keeper "$name"; then keeper_key "$name"; fi
   jq --slurp --exit-status '.[0] == .[1]' "$work/own" "$work/new" >/dev/null && continue
   encrypt "$file" "$owners,$(cat "hosts/$name/host.pub")" json yaml <"$work/new"
   say "wrote $file: $(jq --raw-output 'keys | join(", ")' "$work/new")"
@@ -221,6 +244,8 @@ if [ ${#readers[@]} -gt 0 ]; then
   # shellcheck disable=SC2016 # it is Nix
   say 'hint: set hatrack.secrets.file = ./${config.networking.hostName}/secrets.yaml in hosts/cluster.nix, run this again, switch all hosts, and rotate the join tokens'
 fi
+jq --raw-output 'to_entries[] | select(.value.proposedSigner)
+  | "no person can sign orders for \(.key); to become its first signer, add to its configuration:\n  \(.value.proposedSigner)"' <<<"$hosts" >&2
 say "a machine that is not a member of Kubernetes gets its enrollment token from \`nix run .#install\`, once the founder runs"
 say "commit the new files: all secrets in them are encrypted"
 say "keep safe: $owner_key, and with your etcd snapshots also k3s-token and k3s-agent-token of hosts/secrets.yaml, because a snapshot is useless without them"

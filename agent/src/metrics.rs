@@ -63,6 +63,7 @@ pub struct Metrics {
     devices: Family<DeviceLabels, Gauge>,
     hats: Family<HatLabel, Gauge>,
     registered: Gauge,
+    api_away: Seconds,
     lease_age: Seconds,
     clock_skew: Seconds,
     certificate_expires: Seconds,
@@ -90,7 +91,13 @@ impl Metrics {
     pub fn new() -> Self {
         let mut metrics = Self::default();
         let mut registry = Registry::with_prefix("hatrack_agent");
-        registry.register("api_requests", "Requests to the API server by verb and outcome", metrics.requests.0.clone());
+        registry.register(
+            "api_requests",
+            "Requests to the API server by verb and outcome",
+            metrics.requests.counts.clone(),
+        );
+        let help = "Time for which requests to the API server have had no answer, or a server error";
+        registry.register_with_unit("api_away", help, Unit::Seconds, metrics.api_away.clone());
         registry.register("looks", "Hardware scans by trigger", metrics.scans.count.clone());
         let length = metrics.scans.length.clone();
         registry.register_with_unit("look", "Duration of the last hardware scan", Unit::Seconds, length);
@@ -135,6 +142,7 @@ impl Metrics {
             self.hats.get_or_create(&HatLabel { state: state.as_str() }).inc();
         }
         self.registered.set(i64::from(values.registered));
+        self.api_away.set(self.requests.away().as_secs_f64());
         self.lease_age.set(values.lease_age);
         self.clock_skew.set(values.clock_skew);
         self.certificate_expires.set(values.certificate_expires);

@@ -3,6 +3,7 @@
 mod hats;
 mod machines;
 mod node;
+mod op;
 mod options;
 mod program;
 mod token;
@@ -13,6 +14,7 @@ use clap::{Parser, Subcommand, ValueEnum};
 pub use self::hats::{Bindings, Cosign, Graph, Hats, IdentityOptions, Plan, Release, Schedule, Verdict, Wear, Why};
 pub use self::machines::{Discover, Nodes, Order, Phones, Register, Top, Try};
 pub use self::node::{Node, NodeVerb, OneNode, Remove};
+pub use self::op::{AskOp, Op, OpLog, OpTarget, OpVerb, OrderOptions, RefuseOp, SignOp, SigningOptions};
 pub use self::options::{ClusterOptions, Format, MachineOptions, OutputOptions};
 pub use self::program::{Completions, Init, Manual, Mcp, ProbeNvml};
 pub use self::token::{CreateToken, ListTokens, RevokeToken, Token, TokenVerb};
@@ -63,6 +65,7 @@ pub enum Command {
     Top(Top),
     Node(Node),
     Token(Token),
+    Op(Op),
     Hats(Hats),
     Bindings(Bindings),
     Why(Why),

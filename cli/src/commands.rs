@@ -12,6 +12,7 @@ mod manual;
 mod mcp;
 mod node;
 mod nodes;
+mod op;
 mod phones;
 mod plan;
 mod register;
@@ -41,6 +42,7 @@ pub fn run(command: Command, printer: &Printer) -> anyhow::Result<ExitCode> {
         Command::Nodes(options) => block_on(nodes::run(&options, printer)),
         Command::Node(options) => block_on(node::run(&options, printer)),
         Command::Token(options) => block_on(token::run(&options, printer)),
+        Command::Op(options) => block_on(op::run(&options, printer)),
         Command::Top(options) => block_on(top::run(&options, printer)),
         Command::Phones(options) => block_on(phones::run(&options, printer)),
         Command::Hats(options) => block_on(hats::run(&options, printer)),

@@ -7,6 +7,7 @@
 //! | `cluster` | reads and writes a cluster in Kubernetes or in a folder |
 //! | `live` | follows a cluster for `top` and `mcp` |
 //! | `reading` | shows the last known state while the API server is away |
+//! | `ops` | reaches machines that take orders, and signs |
 //! | `view` | formats data for people |
 //! | `output` | writes to stdout and stderr |
 
@@ -20,6 +21,7 @@ mod hints;
 mod identity;
 mod live;
 mod machine;
+mod ops;
 mod output;
 mod reading;
 mod registration;

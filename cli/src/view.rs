@@ -10,6 +10,7 @@ pub mod hats;
 pub mod inventory;
 pub mod last_known;
 pub mod nodes;
+pub mod ops;
 pub mod order;
 pub mod phones;
 pub mod picture;

@@ -141,6 +141,7 @@ lib.filterAttrs (name: _: !isBeyond name) (
       hatrack-agent
       hatrack-init
       hatrack-install
+      hatrack-keeper
       hatrack-operator
       ;
     nodes = inputs.self.packages.${system}.nodes;

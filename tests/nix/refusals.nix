@@ -343,6 +343,75 @@ let
       hatrack.argocd.enable = true;
       __words = "hatrack.argocd.repository is not set";
     };
+    "a workspace whose name is none".worker = {
+      hatrack.ops.enable = true;
+      hatrack.ops.workspace = "At home";
+      __words = "hatrack.ops of subject has the names At home";
+    };
+    "an operation without arguments".worker = {
+      hatrack.ops.enable = true;
+      hatrack.ops.operations.restart.enable = true;
+      __words = "hatrack.ops.operations.restart.arguments of subject is empty";
+      __alone = true;
+    };
+    "drain without a control plane".worker = {
+      hatrack.ops.enable = true;
+      hatrack.ops.operations.drain.enable = true;
+      __words = "hatrack.ops.operations.drain is enabled on subject, which runs no control plane";
+    };
+    "a keeper without a key".control-plane = {
+      hatrack.firstaid.enable = true;
+      __words = "the keeper of subject has no key";
+      __alone = true;
+    };
+    "a rule for an operation that is not enabled".worker = {
+      hatrack.ops.keeper.enable = true;
+      hatrack.ops.keeper.policy.auto-sign = [
+        {
+          scopes = [ "usb-cycle:*" ];
+          machines = [ "sub*" ];
+        }
+        {
+          scopes = [ "token:*" ];
+          machines = [ "founder" ];
+        }
+      ];
+      __words = "signs usb-cycle:*, which is not enabled on subject";
+    };
+    "keepers that reboot without taking turns".worker = {
+      hatrack.ops.operations.reboot.enable = true;
+      hatrack.ops.keeper.enable = true;
+      hatrack.ops.keeper.policy.auto-sign = [ { scopes = [ "reboot:now" ]; } ];
+      __words = "signs reboot:now, which could hit all machines at once";
+    };
+    "a keeper of other machines without NATS".worker = {
+      hatrack.ops.keeper.enable = true;
+      hatrack.ops.keeper.machines = [ "founder" ];
+      __words = "hatrack.ops.keeper.machines of subject are reached only by NATS";
+    };
+    "two writers of the ledger".worker = {
+      hatrack.ops.ledger.enable = true;
+      hatrack.cluster.hosts.founder.writesLedger = lib.mkForce true;
+      __words = "two writers make two histories";
+    };
+    "first aid without a control plane".worker = {
+      hatrack.firstaid.enable = true;
+      __words = "hatrack.firstaid.enable is set on subject, which lacks the API server";
+    };
+    "a persona whose name is none".worker = {
+      hatrack.personas.Otto.command = [ "true" ];
+      __words = "hatrack.personas.Otto cannot be part of a user's name";
+    };
+    "a persona that reads Kubernetes on a worker".worker = {
+      hatrack.personas.otto.command = [ "true" ];
+      hatrack.personas.otto.reads = [ "kubernetes" ];
+      __words = "hatrack.personas.otto.reads has kubernetes, but subject runs no control plane";
+    };
+    "a credential that cannot be a variable".worker = {
+      hatrack.personas.otto.command = [ "true" ];
+      hatrack.personas.otto.credentials.model-key = "/run/key";
+      __words = "the names in hatrack.personas.otto.credentials become variables";
+    };
     "an operator without a control plane".worker = {
       hatrack.operator.enable = true;
       __words = "hatrack.operator.enable is set on subject, which runs no control plane";

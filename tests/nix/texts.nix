@@ -303,4 +303,4 @@ let
     self.lib.clusterNodes self.nixosConfigurations
   );
 in
-texts // machines // layouts // society // nodes
+texts // machines // layouts // society // nodes // import ./repair.nix self

@@ -10,7 +10,6 @@ mod enrollment;
 mod identity;
 mod kubelet;
 mod lease;
-mod manager;
 mod nix;
 mod outages;
 mod process;

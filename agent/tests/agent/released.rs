@@ -6,12 +6,12 @@ use std::path::Path;
 use hatrack_api::ClusterNode;
 use hatrack_api::cluster_node::WornState;
 use hatrack_fixtures::released::{self, must_have};
+use hatrack_testbed::Manager;
 use jiff::Timestamp;
 use kube::api::{Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
 
 use crate::cluster::Bench;
-use crate::manager::Manager;
 use crate::program::PROGRAM;
 
 #[test]

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use hatrack_api::ClusterNode;
 use hatrack_api::cluster_node::{WornHat, WornState};
-use hatrack_testbed::{Matcher, Response, unique};
+use hatrack_testbed::{Manager, Matcher, Response, unique};
 use http::{Method, StatusCode};
 use jiff::{SignedDuration, Timestamp};
 use kube::api::{Patch, PatchParams};
@@ -16,7 +16,6 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use crate::cluster::Bench;
-use crate::manager::Manager;
 use crate::program::Setup;
 use crate::soon;
 

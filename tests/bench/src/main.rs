@@ -14,6 +14,7 @@ mod peer;
 mod placement;
 mod process;
 mod registration;
+mod repair;
 mod sample;
 mod scheduler;
 mod society;
@@ -34,7 +35,7 @@ use crate::table::Table;
 
 /// Measures what hatrack costs on this machine
 ///
-/// HATRACK_AGENT, HATRACK_OPERATOR and HATRACK_CLI name the programs to measure. `make bench TOPICS=...` builds them and sets these.
+/// HATRACK_AGENT, HATRACK_OPERATOR, HATRACK_KEEPER and HATRACK_CLI name the programs to measure. `make bench TOPICS=...` builds them and sets these.
 #[derive(Parser)]
 struct Arguments {
     /// What to measure [default: everything]
@@ -55,6 +56,8 @@ enum Topic {
     Event,
     /// Memory, processor time and requests of an idle agent
     Rest,
+    /// From `hatrack op ask` to the start of the unit, and orders per second; needs root
+    Repair,
     /// Start and memory of the operator
     Operator,
     /// Every request that 1, 100 and 10,000 bindings cause
@@ -91,6 +94,7 @@ async fn measure(table: &mut Table, topic: Topic) -> Result<()> {
         Topic::Start => with_agent(table, registration::measure_start).await,
         Topic::Event => with_agent(table, registration::measure_event).await,
         Topic::Rest => with_agent(table, footprint::measure_rest).await,
+        Topic::Repair => repair::measure(table).await,
         Topic::Operator => operator::measure(table, &*plane().await?).await,
         Topic::Writes => writes::measure(&ControlPlane::private(Options::default()).await?).await,
         Topic::Peer => {

@@ -200,17 +200,32 @@ impl Machine {
     /// Reboots the machine, as a person does in it, and waits until it answers. What the test brought is not unpacked again: files
     /// are as the machine left them.
     pub async fn reboot(&self) -> Result<()> {
+        self.reboot_by("systemctl reboot").await
+    }
+
+    /// The same by another command.
+    pub async fn reboot_by(&self, command: &str) -> Result<()> {
         timed("rebooted, answers", async {
-            self.run("dd if=/dev/zero of=/dev/vdb bs=1k count=1 conv=fsync").await?;
+            self.keep_files().await?;
             let Running { qemu, control } = self.running()?;
             let before = control.ask(BOOT, qemu).await?;
-            control.give("systemctl reboot").await?;
+            control.give(command).await?;
             while control.ask(BOOT, qemu).await? == before {
                 sleep(Duration::from_millis(200)).await;
             }
             Ok(())
         })
         .await
+    }
+
+    /// Flushes the files as they are now, and keeps the next boot from unpacking what the test brought over them.
+    pub async fn keep_files(&self) -> Result<()> {
+        self.run("dd if=/dev/zero of=/dev/vdb bs=1k count=1 conv=fsync && sync").await.map(drop)
+    }
+
+    /// Boots a machine without UEFI that has lost its power, from its own disk as that was left.
+    pub async fn power_on(&mut self) -> Result<()> {
+        timed("powered on again, answers", self.start(Start::Cold(Board::Legacy))).await
     }
 
     /// Takes the power away: what the machine had not flushed to its disk is lost.

@@ -8,7 +8,7 @@ use std::sync::{Mutex, PoisonError};
 
 use crate::error::{Error, Result};
 
-/// One of the three programs, such as `hatrack-agent`; cargo builds it, if a source of its has changed.
+/// One of the programs, such as `hatrack-agent`; cargo builds it, if a source of its has changed.
 ///
 /// # Errors
 /// When it cannot be built; the compiler's words are in the message.

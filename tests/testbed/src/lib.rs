@@ -9,6 +9,7 @@
 //!   by itself, lets watches go stale, and records every request.
 //! * [`BootstrapToken`]: what a machine begins with that has no certificate yet.
 //! * [`program`], [`Program`]: a program of hatrack as it is installed: its log, its pages, its end.
+//! * [`Manager`]: a real systemd for one test.
 //! * [`cached`]: a folder of what is expensive to make, made once.
 //!
 //! Nothing is left behind by a test process that panics or is killed (`keeper.sh`).
@@ -28,6 +29,7 @@ mod install;
 mod kubeconfig;
 mod lock;
 mod logs;
+mod manager;
 mod manifests;
 mod ports;
 mod program;
@@ -47,6 +49,7 @@ pub use control_plane::{Backup, ControlPlane, PrivateControlPlane};
 pub use error::{Error, Result};
 pub use fault_proxy::{FaultProxy, Matcher, Recorded, Response};
 pub use fingerprint::fingerprint;
+pub use manager::Manager;
 pub use manifests::load as manifests;
 pub use program::{PATIENCE, Program, soon, timed};
 pub use servers::{Options, Server};

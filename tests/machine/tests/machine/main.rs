@@ -13,6 +13,7 @@ mod mirror;
 mod package;
 mod phones;
 mod preflight;
+mod repair;
 mod report;
 mod society;
 mod tpm;

@@ -1,6 +1,8 @@
 //! A real service manager with a bus (`manager.sh`). Each test has its own, because an agent stops hats that are not
 //! assigned to it.
 
+#![allow(clippy::unwrap_used, clippy::missing_panics_doc, reason = "a helper of a test fails the test")]
+
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::PathBuf;
@@ -11,11 +13,12 @@ use tokio::time::sleep;
 
 use crate::soon;
 
-const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/agent/manager.sh");
+const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/manager.sh");
 
 /// As in `modules/agent.nix`.
 const TARGET: &str = "[Unit]\nDescription=Hat %i\n";
 
+/// A user's systemd. It ends with this value, and its units with it.
 pub struct Manager {
     folder: PathBuf,
     /// The manager ends when its standard input is closed.
@@ -23,6 +26,7 @@ pub struct Manager {
 }
 
 impl Manager {
+    /// Starts one, and waits until it answers.
     pub async fn start() -> Self {
         let folder = tempfile::Builder::new().prefix("hatrack-manager").tempdir().unwrap().keep();
         fs::create_dir_all(folder.join("config/systemd/user")).unwrap();
@@ -90,6 +94,7 @@ impl Manager {
         String::from_utf8_lossy(&output.stdout).trim().to_owned()
     }
 
+    /// A property of a unit.
     pub fn property(&self, unit: &str, property: &str) -> String {
         self.run(&["show", "--value", &format!("--property={property}"), unit])
     }

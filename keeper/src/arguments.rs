@@ -1,0 +1,75 @@
+//! The command line.
+
+use std::path::PathBuf;
+
+use clap::{Args, Parser, Subcommand};
+use hatrack_ops::config;
+use hatrack_service::log;
+
+/// Repair from outside Kubernetes, by signed orders
+#[derive(Debug, Parser)]
+#[command(name = "hatrack-keeper", version)]
+pub struct Arguments {
+    /// Signers and operations of this machine
+    #[arg(long, global = true, value_name = "FILE", env = "HATRACK_OPS_CONFIG", default_value = config::FILE)]
+    pub config: PathBuf,
+
+    #[command(flatten)]
+    pub log: log::Options,
+
+    #[command(subcommand)]
+    pub command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// Judge requests by the policy: sign them, or hold them for a person
+    Keep,
+    /// Check orders, write them into the journal and start their units
+    Apply,
+    /// Collect the journals of the machines in a git repository
+    Ledger,
+    /// Print what is wrong, a line each. Exit code 0: nothing, 1: something, 2: the check failed
+    Check(Check),
+    /// Copy standard input to standard output without the secrets in it
+    Redact,
+}
+
+#[derive(Debug, Args)]
+pub struct Check {
+    /// Keep the result for the /metrics of hatrack-apply
+    #[arg(long, global = true)]
+    pub record: bool,
+
+    #[command(subcommand)]
+    pub mode: Mode,
+}
+
+#[derive(Debug, Subcommand)]
+pub enum Mode {
+    /// Whether units, services and streams are as the configuration says
+    Contract,
+    /// Whether signers and rules can work; needs only the files
+    Policy {
+        /// The policy [default: that of the configuration]
+        file: Option<PathBuf>,
+    },
+    /// Whether the ledger is unchanged, complete and pushed
+    Ledger {
+        /// A clone to check instead; needs no configuration
+        clone: Option<PathBuf>,
+    },
+    /// Whether this machine needs repair
+    Machine,
+}
+
+impl Mode {
+    pub fn name(&self) -> &'static str {
+        match self {
+            Self::Contract => "contract",
+            Self::Policy { .. } => "policy",
+            Self::Ledger { .. } => "ledger",
+            Self::Machine => "machine",
+        }
+    }
+}

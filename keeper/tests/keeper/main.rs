@@ -1,0 +1,22 @@
+//! The keeper, hatrack-apply, the ledger and `hatrack op`, as their users run them.
+
+#![allow(clippy::panic, clippy::unwrap_used, reason = "a helper of a test fails the test")]
+
+mod checks;
+mod kubernetes;
+mod ledger;
+mod nats;
+mod orders;
+mod persons;
+mod radicle;
+mod requests;
+
+use hatrack_site::Site;
+use hatrack_testbed::program;
+
+/// A rule that signs every `restart`.
+const SIGN_ALL: &str = "[[auto-sign]]\nname = 'all'\nscopes = ['restart:*']\nfrom = ['persona:*', 'asker:*']\n";
+
+async fn site(name: &str) -> Site {
+    Site::new(name, [&program("hatrack").unwrap(), env!("CARGO_BIN_EXE_hatrack-keeper").as_ref()]).await
+}

@@ -1,0 +1,188 @@
+//! Several machines and a real NATS server.
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use async_nats::jetstream::{self, stream};
+use hatrack_ops::protocol::{Call, Query};
+use hatrack_ops::token::{Claims, Kind};
+use hatrack_site::{NatsServer, Site, until};
+use hatrack_transport::socket;
+use serde_json::json;
+
+use crate::ledger::has_journal;
+use crate::{SIGN_ALL, site};
+
+async fn connected(name: &str, server: &NatsServer) -> Site {
+    let site = site(name).await;
+    site.configure(&format!("nats.url = '{}'", server.url()));
+    site
+}
+
+/// control-1, whose keeper signs for gpu-1, and gpu-1.
+async fn pair(server: &NatsServer) -> (Site, Site) {
+    let (control, gpu) = (connected("control-1", server).await, connected("gpu-1", server).await);
+    control.configure("keeper.machines = ['gpu-1']");
+    control.policy(SIGN_ALL);
+    for name in ["keeper", "ada"] {
+        gpu.configure(&format!("signers.{name}.key = '{}'", control.public_key(name)));
+    }
+    (control, gpu)
+}
+
+async fn jetstream(server: &NatsServer) -> jetstream::Context {
+    jetstream::new(async_nats::connect(server.url()).await.unwrap())
+}
+
+/// The pod's request for `restart:ID` on gpu-1.
+async fn request(control: &Site, gpu: &Site, id: &str) -> String {
+    let status = socket::call(&gpu.path("order"), &Call::Query(Query::Status)).await.unwrap().status().unwrap();
+    let now = jiff::Timestamp::now().as_second();
+    let claims = json!({"aud": "home", "sub": "gpu-1", "scope": format!("restart:{id}"), "jti": id, "why": "x",
+        "expected_state_version": status.state_version, "iat": now, "exp": now + 600});
+    serde_json::from_value::<Claims>(claims).unwrap().sign(Kind::Request, &control.read("pod").parse().unwrap())
+}
+
+/// Whether a stream has taken the message.
+async fn publish(server: &NatsServer, subject: &'static str, text: &str) -> bool {
+    jetstream(server).await.publish(subject, text.to_owned().into()).await.unwrap().await.is_ok()
+}
+
+#[tokio::test]
+async fn persons_pods_and_personas_reach_another_machine() {
+    let mut server = NatsServer::start().await;
+    let (control, gpu) = pair(&server).await;
+    let _programs = (control.start("apply").await, control.start("keep").await, gpu.start("apply").await);
+    control.until("hatrack-keeper check contract").await;
+    assert!(
+        publish(&server, "ops.cmd.home.gpu-1", "junk").await
+            && publish(&server, "ops.pending.home.gpu-1", "junk").await
+    );
+    control.says("hatrack op ask restart:a --why x --on gpu-1 --key ada", 0, "ordered by ada").await;
+    control.says("hatrack op ask restart:b --why x --on gpu-1 --key pod", 0, "by the rule all").await;
+    control.says("otto op ask restart:c --why x --on gpu-1", 0, "by the rule all").await;
+    control.says("hatrack op ask restart:x --why x --on gpu-1 --as-root", 1, "has to be signed").await;
+    let held = control.says("otto op ask risky:d --why x --on gpu-1", 1, "Held").await;
+    control.ok(&format!("{} --yes --key ada", held.rsplit(": ").next().unwrap())).await;
+    assert_eq!(gpu.starts(), ["a", "b", "c", "d"]);
+
+    server.kill();
+    control.says("hatrack op status --on gpu-1", 2, "`--ssh root@gpu-1` works without NATS").await;
+    control.says("otto op ask restart:here --why x", 0, "by the rule all").await;
+}
+
+#[tokio::test]
+async fn a_request_waits_for_a_keeper_and_a_machine_that_are_down() {
+    let server = NatsServer::start().await;
+    let (control, gpu) = pair(&server).await;
+    let apply = gpu.start("apply").await;
+    apply.says("reading from NATS").await;
+    assert!(publish(&server, "ops.pending.home.gpu-1", &request(&control, &gpu, "request-1").await).await);
+    drop(apply);
+    // This keeper dies with the request in its hands.
+    control.start("keep").await.says("a request was not passed on").await;
+    let _programs = (gpu.start("apply").await, control.start("keep").await);
+    gpu.until("grep Done journal.jsonl").await;
+    assert_eq!(gpu.starts(), ["request-1"]);
+}
+
+#[tokio::test]
+async fn nothing_runs_twice_and_the_ledger_is_whole_whatever_is_killed() {
+    let seed = std::env::var("HATRACK_SEED").map_or_else(|_| fastrand::u64(..), |seed| seed.parse().unwrap());
+    println!("HATRACK_SEED={seed}");
+    let mut random = fastrand::Rng::with_seed(seed);
+    let mut server = NatsServer::start().await;
+    let (control, gpu) = pair(&server).await;
+    let services = [(&gpu, "apply"), (&control, "keep"), (&control, "ledger"), (&control, "apply")];
+    let mut programs = Vec::new();
+    for (site, service) in services {
+        programs.push(Some(site.start(service).await));
+    }
+    for round in 0..10 {
+        let id = format!("request-{round}");
+        let token = request(&control, &gpu, &id).await;
+        publish(&server, "ops.pending.home.gpu-1", &token).await;
+        // Chooses the step at which the fault strikes.
+        tokio::time::sleep(Duration::from_millis(random.u64(..60))).await;
+        match round % 5 {
+            3 => server.restart().await,
+            4 => {
+                server.wipe();
+                server.restart().await;
+            }
+            victim => {
+                programs[victim] = None;
+                programs[victim] = Some(services[victim].0.start(services[victim].1).await);
+            }
+        }
+        let copies = Cell::new(0);
+        until(&id, async || {
+            let is_sent = copies.get() >= 2;
+            if !is_sent && publish(&server, "ops.pending.home.gpu-1", &token).await {
+                copies.set(copies.get() + 1);
+            }
+            is_sent && gpu.read("journal.jsonl").lines().any(|line| line.contains(&id) && line.contains("Ended"))
+        })
+        .await;
+    }
+    has_journal(&control, "ledger.git", "gpu-1", &gpu).await;
+    control.ok("hatrack-keeper check ledger").await;
+    assert_eq!(gpu.ok("cut -d ' ' -f 1 starts | sort | uniq -d").await, "");
+    // Only the two deaths of hatrack-apply can come between a line and its start.
+    assert!(gpu.starts().len() >= 8, "{:?}", gpu.starts());
+}
+
+#[tokio::test]
+async fn the_ledger_fetches_what_the_stream_has_lost_and_drops_forgeries() {
+    let server = NatsServer::start().await;
+    let (control, gpu) = pair(&server).await;
+    let _apply = gpu.start("apply").await;
+    control.until("hatrack op status --on gpu-1").await;
+    control.ok("hatrack op ask restart:a --why honest --on gpu-1 --key ada").await;
+    let audit = jetstream(&server).await.get_stream("ops-audit-home").await.unwrap();
+    until("three lines", async || audit.get_raw_message(3).await.is_ok()).await;
+    audit.delete_message(1).await.unwrap();
+    let forged = gpu.ok("sed -n 2s/honest/forged/p journal.jsonl").await;
+    assert!(publish(&server, "ops.audit.home.gpu-1", &forged).await);
+    let ledger = control.start("ledger").await;
+    ledger.says("dropped a forged line").await;
+    has_journal(&control, "ledger.git", "gpu-1", &gpu).await;
+}
+
+#[tokio::test]
+async fn keepers_take_turns_at_disruptive_operations() {
+    let server = NatsServer::start().await;
+    let (one, two) = (connected("control-1", &server).await, connected("control-2", &server).await);
+    let mut programs = Vec::new();
+    for site in [&one, &two] {
+        site.policy(&SIGN_ALL.replace("restart", "risky"));
+        for service in ["keep", "apply"] {
+            programs.push(site.start(service).await);
+            programs.last().unwrap().says("reading from NATS").await;
+        }
+    }
+    // A refused order gives its turn back.
+    two.says("otto op ask risky:a --why x --state old", 1, "no longer in the state").await;
+    one.ok("otto op ask risky:wait --why x --no-wait").await;
+    two.says("otto op ask risky:b --why x", 1, "risky:wait on control-1 has no outcome yet").await;
+    one.until("touch wait; grep Done journal.jsonl").await;
+    two.ok("otto op ask risky:c --why x").await;
+    programs.pop();
+    one.says("otto op ask risky:d --why x", 1, "no answer from control-2").await;
+    assert_eq!([one.starts(), two.starts()], [["wait"], ["c"]]);
+}
+
+#[tokio::test]
+async fn a_stream_with_another_retention_is_refused_until_it_is_deleted() {
+    let server = NatsServer::start().await;
+    let (site, jetstream) = (connected("control-1", &server).await, jetstream(&server).await);
+    let wrong =
+        stream::Config { name: "ops-cmd-home".into(), subjects: vec!["ops.cmd.home.*".into()], ..Default::default() };
+    jetstream.create_stream(wrong).await.unwrap();
+    let (apply, _keeper) = (site.start("apply").await, site.start("keep").await);
+    apply.says("must have the retention WorkQueue").await;
+    site.says("hatrack-keeper check contract", 1, "nats: the stream ops-cmd-home must have").await;
+    site.ok("hatrack op ask restart:a --why x").await;
+    jetstream.delete_stream("ops-cmd-home").await.unwrap();
+    site.until("hatrack-keeper check contract").await;
+}

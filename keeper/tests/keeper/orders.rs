@@ -1,0 +1,96 @@
+//! hatrack-apply and systemd.
+
+use hatrack_ops::protocol::{Call, Query};
+use hatrack_ops::values::Scope;
+use hatrack_transport::socket;
+use tokio::io::AsyncReadExt;
+use tokio::net::UnixStream;
+
+use crate::site;
+
+#[tokio::test]
+async fn each_outcome_comes_with_the_words_of_its_unit() {
+    let site = site("control-1").await;
+    let apply = site.start("apply").await;
+    site.says("hatrack op ask restart:a-b/c@d:e.f --why x", 0, "ordered by root").await;
+    site.says("hatrack op ask restart:skip --why x --key ada", 1, "ordered by ada: there is no need").await;
+    assert!(!site.path("undone").exists());
+    site.says("hatrack op ask restart:fail --why x", 1, "it is beyond repair").await;
+    assert!(site.path("undone").exists());
+    site.says("hatrack op ask restart:crash --why x", 1, "journalctl _SYSTEMD_INVOCATION_ID=").await;
+    assert_eq!(site.starts(), ["a-b/c@d:e.f", "skip", "fail", "crash"]);
+    let outcomes = site.ok("hatrack op log -o json | jq -c '[.lines[].outcome | values]'").await;
+    assert_eq!(outcomes, r#"["Done","Skipped","Failed","Failed"]"#);
+    let (_, metrics) = apply.get("/metrics").await;
+    for line in ["operations_total{operation=\"restart\",outcome=\"Failed\"} 2\n", "hatrack_ops_persons_only 1\n"] {
+        assert!(metrics.contains(line), "{metrics}");
+    }
+    let escaped = site.ok("systemd-escape --template hatrack-op-restart@.service a-b/c@d:e.f").await;
+    assert_eq!("restart:a-b/c@d:e.f".parse::<Scope>().unwrap().unit(), escaped);
+}
+
+#[tokio::test]
+async fn an_operation_outlives_the_program_that_started_it() {
+    let site = site("control-1").await;
+    let apply = site.start("apply").await;
+    site.says("hatrack op ask restart:wait1 --why x --no-wait --key ada", 0, "Started as").await;
+    site.says("hatrack op ask restart:other --why x", 1, "restart:wait1 still runs").await;
+    drop(apply);
+    site.says("hatrack op status", 2, "systemctl status hatrack-apply").await;
+    site.ok("touch wait1; printf '{\"cut off' >>journal.jsonl").await;
+    let apply = site.start("apply").await;
+    site.until("hatrack op log -n 1 | grep Done").await;
+    let token = site.ok("jq -r 'select(.event == \"Started\").proof.token' journal.jsonl").await;
+    let again = socket::call(&site.path("order"), &Call::Deliver(token)).await.unwrap();
+    assert!(format!("{again:?}").contains("Done"), "{again:?}");
+
+    site.ok("hatrack op ask restart:wait2 --why x --no-wait").await;
+    site.until("grep wait2 starts").await;
+    drop(apply);
+    site.manager.run(&["stop", "hatrack-op-restart@wait2.service"]);
+    let _apply = site.start("apply").await;
+    site.until("hatrack op log -n 1 | grep Interrupted").await;
+    assert_eq!(site.starts(), ["wait1", "wait2"]);
+}
+
+#[tokio::test]
+async fn a_run_by_hand_is_not_taken_for_that_of_an_order() {
+    let site = site("control-1").await;
+    let _apply = site.start("apply").await;
+    site.manager.run(&["start", "hatrack-op-restart@a.service"]);
+    site.ok("hatrack op ask restart:a --why x").await;
+    assert_eq!(site.starts(), ["a", "a"]);
+    site.manager.run(&["start", "--no-block", "hatrack-op-restart@wait.service"]);
+    site.says("hatrack op ask restart:wait --why x", 1, "started it by hand").await;
+}
+
+#[tokio::test]
+async fn a_journal_that_is_changed_in_use_or_foreign_is_not_opened() {
+    let site = site("control-1").await;
+    let apply = site.start("apply").await;
+    site.ok("hatrack op ask restart:a --why honest; cp journal.jsonl whole").await;
+    site.says("hatrack-keeper apply", 2, "another process has it open").await;
+    site.says(": >journal.jsonl; hatrack op ask restart:b --why x", 1, "cut it short").await;
+    site.says("mv journal.jsonl short; cp whole short; hatrack op ask restart:b --why x", 1, "moved or replaced").await;
+    drop(apply);
+    site.says("sed s/honest/forged/ whole >journal.jsonl; hatrack-keeper apply", 2, "line 3 is damaged").await;
+    site.says("sed 1d whole >journal.jsonl; hatrack-keeper apply", 2, "hint: keep it as evidence").await;
+    site.configure("machine = 'renamed'");
+    site.says("cp whole journal.jsonl; hatrack-keeper apply", 2, "is the journal of control-1").await;
+}
+
+#[tokio::test]
+async fn one_user_cannot_crowd_out_another() {
+    let site = site("control-1").await;
+    let _apply = site.start("apply").await;
+    let path = site.path("order");
+    let large = socket::call(&path, &Call::Deliver("a".repeat(33 << 10))).await.unwrap();
+    assert!(format!("{large:?}").contains("more than 32768 bytes"), "{large:?}");
+    let mut idle = Vec::new();
+    for _ in 0..17 {
+        idle.push(UnixStream::connect(&path).await.unwrap());
+    }
+    assert_eq!(idle[16].read(&mut [0]).await.unwrap(), 0);
+    assert!(socket::call(&path, &Call::Query(Query::Status)).await.is_err());
+    site.says("otto op status", 0, "control-1 in home: idle").await;
+}

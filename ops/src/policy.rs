@@ -1,0 +1,175 @@
+//! `/etc/hatrack/keeper.toml`: which requests a keeper signs without a person.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use serde::Deserialize;
+
+use crate::config::Config;
+use crate::values::{Glob, Name, Scope, any_matches};
+
+/// The whole file.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub struct Policy {
+    version: u32,
+    workspace: Name,
+    #[serde(default)]
+    require_manual: Vec<RequireManual>,
+    #[serde(default)]
+    auto_sign: Vec<AutoSign>,
+}
+
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RequireManual {
+    scopes: Vec<Glob>,
+    machines: Option<Vec<Glob>>,
+}
+
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct AutoSign {
+    name: Name,
+    scopes: Vec<Glob>,
+    machines: Option<Vec<Glob>>,
+    from: Vec<Glob>,
+    r#while: Option<Condition>,
+}
+
+/// What has to be so on the machine for a rule to sign.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(try_from = "String")]
+pub enum Condition {
+    /// The API server has not answered for a while.
+    ApiAway,
+    /// The asker wears this hat.
+    Hat(Name),
+}
+
+impl TryFrom<String> for Condition {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        if text == "api-away" {
+            return Ok(Self::ApiAway);
+        }
+        text.strip_prefix("hat:")
+            .and_then(|hat| hat.parse().ok())
+            .map(Self::Hat)
+            .ok_or("expected `api-away` or `hat:NAME`")
+    }
+}
+
+impl fmt::Display for Condition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::ApiAway => f.write_str("api-away"),
+            Self::Hat(hat) => write!(f, "hat:{hat}"),
+        }
+    }
+}
+
+/// What a keeper does with a request.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Judgement {
+    /// It signs, by this rule.
+    Sign(Name),
+    /// It leaves the request to a person, for this reason.
+    Hold(String),
+}
+
+fn is_for(machines: Option<&[Glob]>, machine: &Name) -> bool {
+    machines.is_none_or(|machines| any_matches(machines, machine.as_str()))
+}
+
+impl Policy {
+    /// Judges a request. `confirm` says why a condition is not met or not known.
+    pub async fn judge(
+        &self,
+        asker: &str,
+        machine: &Name,
+        scope: &Scope,
+        confirm: impl AsyncFn(&Condition) -> Result<(), String>,
+    ) -> Judgement {
+        if let Some(glob) = self.manual(machine, scope.as_str()) {
+            return Judgement::Hold(format!("require-manual: {glob}"));
+        }
+        let mut unmet = None;
+        for rule in &self.auto_sign {
+            if !(any_matches(&rule.scopes, scope.as_str())
+                && is_for(rule.machines.as_deref(), machine)
+                && any_matches(&rule.from, asker))
+            {
+                continue;
+            }
+            if let Some(condition) = &rule.r#while
+                && let Err(why) = confirm(condition).await
+            {
+                unmet.get_or_insert(format!("the rule {} signs only while {condition}, and {why}", rule.name));
+                continue;
+            }
+            return Judgement::Sign(rule.name.clone());
+        }
+        Judgement::Hold(unmet.unwrap_or_else(|| format!("no rule signs {scope} for {asker}")))
+    }
+
+    fn manual(&self, machine: &Name, scope: &str) -> Option<&Glob> {
+        let rules = self.require_manual.iter().filter(|rule| is_for(rule.machines.as_deref(), machine));
+        rules.flat_map(|rule| &rule.scopes).find(|glob| glob.matches(scope))
+    }
+
+    /// Rules that cannot work on a machine, each with its remedy.
+    pub fn mistakes(&self, config: &Config) -> Vec<String> {
+        let mut mistakes = Vec::new();
+        if self.version != 1 {
+            mistakes.push(format!("the policy has version {}: only version 1 is known", self.version));
+        }
+        if self.workspace != config.workspace {
+            mistakes
+                .push(format!("the policy is for the workspace {}: set it to {}", self.workspace, config.workspace));
+        }
+        // A pattern that matches no scope would leave its requests to the rules that sign.
+        for glob in self.require_manual.iter().flat_map(|rule| &rule.scopes) {
+            if !glob.as_str().contains([':', '*']) {
+                mistakes.push(format!("`{glob}` in require-manual matches no scope: write `{glob}:*`"));
+            }
+        }
+        let mut names = BTreeSet::new();
+        for rule in &self.auto_sign {
+            let mut found = rule.mistakes(config);
+            if !names.insert(&rule.name) {
+                found.push("exists twice: rename one".to_owned());
+            }
+            mistakes.extend(found.iter().map(|mistake| format!("the rule {} {mistake}", rule.name)));
+        }
+        mistakes
+    }
+}
+
+impl AutoSign {
+    fn mistakes(&self, config: &Config) -> Vec<String> {
+        let mut mistakes = Vec::new();
+        if self.scopes.is_empty() || self.from.is_empty() {
+            mistakes.push("signs nothing: fill in `scopes` and `from`".to_owned());
+        }
+        for from in &self.from {
+            if !["persona:", "asker:"].iter().any(|kind| from.as_str().starts_with(kind)) {
+                mistakes.push(format!("is for `{from}`: write `persona:NAME` or `asker:NAME`"));
+            }
+        }
+        let is_for_here = is_for(self.machines.as_deref(), &config.machine);
+        for scope in &self.scopes {
+            let remedy = match scope.operation().map(|name| config.operations.get(name)) {
+                None => "names no operation: write it as `restart:*`",
+                Some(None) if is_for_here => "is not enabled here: enable it, or limit the rule by `machines`",
+                Some(Some(operation)) if is_for_here && operation.disruptive && config.nats.is_none() => {
+                    "could hit all machines at once: set hatrack.ops.nats.url, by which keepers take turns"
+                }
+                Some(_) => continue,
+            };
+            mistakes.push(format!("signs `{scope}`, which {remedy}"));
+        }
+        mistakes
+    }
+}

@@ -1,0 +1,10 @@
+//! The rules of operations.
+
+#![allow(clippy::panic, clippy::unwrap_used, reason = "a helper of a test fails the test")]
+
+mod guards;
+mod machine;
+mod policy;
+mod redaction;
+mod simulation;
+mod tokens;

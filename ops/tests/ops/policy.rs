@@ -1,0 +1,79 @@
+//! The keeper's policy.
+
+use futures::FutureExt;
+use hatrack_ops::policy::{Judgement, Policy};
+
+use crate::machine::{ADA, CONFIG};
+
+const POLICY: &str = "version = 1
+workspace = 'home'
+require-manual = [{ scopes = ['restart:adb'], machines = ['control-1'] }]
+auto-sign = [
+  { name = 'away', scopes = ['restart:*'], machines = ['control-*'], from = ['persona:*'], while = 'api-away' },
+  { name = 'vera', scopes = ['restart:k3s'], from = ['persona:vera'] },
+]";
+
+#[test]
+fn manual_rules_come_first_and_no_match_holds() {
+    let policy: Policy = toml::from_str(POLICY).unwrap();
+    let (sign, hold) =
+        (|rule: &str| Judgement::Sign(rule.parse().unwrap()), |why: &str| Judgement::Hold(why.to_owned()));
+    for (asker, machine, scope, is_away, expected) in [
+        ("persona:otto", "control-1", "restart:adb", true, hold("require-manual: restart:adb")),
+        ("persona:otto", "control-2", "restart:adb", true, sign("away")),
+        (
+            "persona:otto",
+            "control-1",
+            "restart:k3s",
+            false,
+            hold("the rule away signs only while api-away, and it answers"),
+        ),
+        ("persona:vera", "control-1", "restart:k3s", false, sign("vera")),
+        ("persona:otto", "gpu-1", "restart:k3s", true, hold("no rule signs restart:k3s for persona:otto")),
+        ("asker:vera", "control-1", "restart:k3s", true, hold("no rule signs restart:k3s for asker:vera")),
+        ("persona:vera", "control-1", "reboot:now", true, hold("no rule signs reboot:now for persona:vera")),
+    ] {
+        let (machine, scope) = (machine.parse().unwrap(), scope.parse().unwrap());
+        let judged =
+            policy.judge(asker, &machine, &scope, async |_| is_away.then_some(()).ok_or("it answers".to_owned()));
+        assert_eq!(judged.now_or_never(), Some(expected));
+    }
+}
+
+#[test]
+fn each_mistake_of_a_policy_is_named() {
+    let mistakes = |text: &str| {
+        toml::from_str::<Policy>(text)
+            .map_or_else(|error| error.to_string(), |policy| policy.mistakes(&CONFIG).concat())
+    };
+    assert_eq!(mistakes(POLICY), "");
+    for (right, wrong, words) in [
+        ("version = 1", "version = 2", "only version 1"),
+        ("'home'", "'lab'", "set it to home"),
+        ("while", "when", "unknown field `when`"),
+        ("require-manual", "require_manual", "unknown field"),
+        ("api-away", "api-down", "expected `api-away` or `hat:NAME`"),
+        ("restart:adb", "restart", "write `restart:*`"),
+        ("restart:*", "*", "names no operation"),
+        ("restart:*", "drain:*", "is not enabled here"),
+        ("restart:*", "reboot:*", "set hatrack.ops.nats.url"),
+        ("persona:vera", "vera", "write `persona:NAME`"),
+        ("'persona:vera'", "", "signs nothing"),
+        ("'vera'", "'away'", "exists twice"),
+    ] {
+        let found = mistakes(&POLICY.replace(right, wrong));
+        assert!(found.contains(words), "{wrong}: {found}");
+    }
+}
+
+#[test]
+fn each_mistake_of_a_configuration_is_named() {
+    assert!(CONFIG.mistakes().is_empty());
+    let mut config = CONFIG.clone();
+    let keeper = config.signers.get_mut("keeper").unwrap();
+    (keeper.key, keeper.scopes) = (ADA.public(), vec!["*:*".parse().unwrap()]);
+    config.keeper = toml::from_str("machines = ['gpu-1']").ok();
+    for words in ["names no operation", "ada and keeper have the same key", "only by NATS"] {
+        assert!(config.mistakes().concat().contains(words), "{words}");
+    }
+}

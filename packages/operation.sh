@@ -1,0 +1,79 @@
+#!/usr/bin/env bash
+# Runs the script of an operation in its unit, and tells hatrack-apply how it ended: by the exit status and the unit's status text.
+#
+#   hatrack-operation SCRIPT ARGUMENT
+#   ARGUMENTS    the patterns of the arguments that the operation takes, separated by spaces
+#
+# The script gets the argument as $1, and the functions below. If it defines `undo`, that runs when the script fails or is stopped.
+# shellcheck disable=SC2317,SC2329 # the script calls the functions
+set -euo pipefail
+
+readonly skipped=75 terminated=143
+
+# say TEXT: the message of the outcome.
+say() {
+  printf '%s\n' "$1" >&2
+  systemd-notify --status="${1//$'\n'/ }" || true
+}
+
+# skip TEXT: a precondition is not met, and nothing was changed.
+skip() {
+  trap - EXIT
+  say "$1"
+  exit $skipped
+}
+
+# fail TEXT
+fail() {
+  say "$1"
+  exit 1
+}
+
+# within SECONDS COMMAND...: tries the command every second until it succeeds. The wall clock plays no part.
+within() {
+  local now end
+  IFS=. read -r now _ </proc/uptime
+  end=$((now + $1))
+  until "${@:2}"; do
+    IFS=. read -r now _ </proc/uptime
+    [ "$now" -lt $end ] || return 1
+    sleep 1
+  done
+}
+
+# api_is_ready [OPTION OF KUBECTL...]
+api_is_ready() { kubectl --request-timeout=20s "$@" get --raw /readyz >/dev/null; }
+
+skip_during_a_switch() {
+  local lock=/run/nixos/switch-to-configuration.lock
+  [ ! -e /var/lib/hatrack-trial/trial ] || skip "a new system is on trial: wait until it is kept or taken back"
+  [ ! -e $lock ] || flock --nonblock --shared $lock true || skip "a switch runs: wait for its end"
+}
+
+undo() { :; }
+
+# Whoever can start the unit chooses its argument, so the unit does not rely on hatrack-apply's check.
+is_allowed() {
+  local patterns pattern
+  [[ $1 =~ ^[A-Za-z0-9][A-Za-z0-9._:/@-]*$ && $1 != *..* ]] || return 1
+  read -r -a patterns <<<"$ARGUMENTS"
+  for pattern in "${patterns[@]}"; do
+    # shellcheck disable=SC2053 # it is a pattern
+    [[ $1 != $pattern ]] || return 0
+  done
+  return 1
+}
+
+finish() {
+  local status=$?
+  [ $status != 0 ] || return 0
+  undo || say "it did not succeed, and could not be undone: look at the machine"
+  # A program of the script may end with the status that means `skip`.
+  exit $((status == skipped ? 1 : status))
+}
+
+if [ $# != 2 ] || ! is_allowed "$2"; then skip "the operation takes only: $ARGUMENTS"; fi
+trap finish EXIT
+trap 'exit $terminated' TERM
+# shellcheck source=/dev/null
+source "$1" "$2"

@@ -1,0 +1,37 @@
+# shellcheck shell=bash
+# usb-cycle:SLOT, as `hatrack phones` shows it: 0000:00:14.0/1.2. The port is found even if its device has gone.
+# Kernel documentation: ABI/testing/sysfs-bus-usb, `disable` (Linux 6.0).
+slot=$1
+[[ $slot =~ ^([^/]+)/(([0-9.]+)\.)?([0-9]+)$ ]] || skip "$slot is no slot: see hatrack phones"
+controller=${BASH_REMATCH[1]} hubs=${BASH_REMATCH[3]} number=${BASH_REMATCH[4]}
+
+# A slot counts the ports of USB 2, whose bus has the lower number.
+port=
+while read -r root; do
+  [[ $(readlink --canonicalize "$root") =~ /"$controller"(/|/(.*/)?xhci-hcd\.[^/]*/)usb([0-9]+)$ ]] || continue
+  for found in "/sys/bus/usb/devices/${BASH_REMATCH[3]}-${hubs:-0}":*/*-port"$number"; do
+    [ ! -d "$found" ] || port=${port:-$found}
+  done
+done < <(printf '%s\n' /sys/bus/usb/devices/usb* | sort --version-sort)
+[ -n "$port" ] || skip "there is no port $slot: see hatrack phones"
+
+# A socket of USB 3 is two ports, and has power while either is on.
+ports=("$port")
+[ ! -e "$port/peer" ] || ports+=("$port/peer")
+for port in "${ports[@]}"; do
+  [ -e "$port/disable" ] || skip "this kernel cannot switch ports: that needs Linux 6.0"
+  [ ! -e "$port/device" ] || [ "$(<"$port/device/bDeviceClass")" != 09 ] || skip "$slot holds a hub: name the port of one device"
+done
+
+set_disabled() {
+  local status=0
+  for port in "${ports[@]}"; do echo "$1" >"$port/disable" || status=1; done
+  return $status
+}
+has_device() { [ -e "${ports[0]}/device" ] || [ -e "${ports[-1]}/device" ]; }
+undo() { set_disabled 0; }
+
+set_disabled 1
+sleep 2
+set_disabled 0
+within 30 has_device || fail "no device has appeared at $slot within 30 s: look at the device and its cable"

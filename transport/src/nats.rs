@@ -1,0 +1,178 @@
+//! Calls over NATS. Requests and orders wait in [`Stream`]s; questions go to `ops.query.WORKSPACE.MACHINE` and do not wait.
+
+mod streams;
+
+use std::convert::Infallible;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result, anyhow, bail};
+use async_nats::{Client, ConnectOptions, Event, HeaderMap, jetstream};
+use futures::{StreamExt, TryStreamExt};
+use hatrack_ops::config::Config;
+use hatrack_ops::protocol::{Call, Query, Reply};
+use hatrack_ops::refusal::Reason;
+use hatrack_ops::values::Name;
+use hatrack_service::backoff::ExponentialBackoff;
+use hatrack_service::log::FailureLog;
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep, timeout};
+
+pub use self::streams::Stream;
+use crate::framing::parse;
+
+/// Time for an answer of the server.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Time for the reply to a request or an order.
+const REPLY_TIME: Duration = Duration::from_secs(30);
+
+/// Header with the inbox for the reply. JetStream uses a message's own reply subject for its acknowledgement.
+const REPLY_TO: &str = "Hatrack-Reply-To";
+
+/// Questions that are answered at the same time.
+const QUESTIONS: usize = 32;
+
+/// A connection.
+#[derive(Debug, Clone)]
+pub struct Nats {
+    client: Client,
+    jetstream: jetstream::Context,
+    workspace: Name,
+    lost: Arc<Notify>,
+}
+
+impl Nats {
+    /// Connects to the server of a configuration.
+    pub async fn connect(config: &Config) -> Result<Self> {
+        let nats = config.nats.as_ref().context("hatrack.ops.nats.url is not set")?;
+        let mut options = ConnectOptions::new();
+        if let Some(file) = &nats.credentials {
+            let of_service = std::env::var_os("CREDENTIALS_DIRECTORY").map(|folder| PathBuf::from(folder).join("nats"));
+            let file = of_service.as_ref().filter(|file| file.exists()).unwrap_or(file);
+            let read = hatrack_service::text::read(file).and_then(|text| options.credentials(&text));
+            options = read.with_context(|| format!("failed to read the credentials `{}`", file.display()))?;
+        }
+        if let Some(file) = &nats.certificate_authority {
+            options = options.add_root_certificates(file.clone());
+        }
+        let lost = Arc::new(Notify::new());
+        let notifier = Arc::clone(&lost);
+        let options = options.name("hatrack-ops").request_timeout(Some(TIMEOUT)).event_callback(move |event| {
+            if matches!(event, Event::Disconnected) {
+                notifier.notify_one();
+            }
+            async {}
+        });
+        let connected = async { anyhow::Ok(timeout(TIMEOUT, Box::pin(options.connect(&nats.url))).await??) };
+        let client = connected.await.context("there is no connection to the NATS server")?;
+        let mut jetstream = jetstream::new(client.clone());
+        jetstream.set_timeout(TIMEOUT);
+        Ok(Self { client, jetstream, workspace: config.workspace.clone(), lost })
+    }
+
+    /// Runs `session` on one connection after another, each with its streams in place. Without a server in the configuration it only waits.
+    /// A session is dropped when its connection breaks.
+    pub async fn stay_connected(config: &Config, session: impl AsyncFn(&Self) -> Result<Infallible>) -> Infallible {
+        if config.nats.is_none() {
+            return std::future::pending().await;
+        }
+        let mut backoff = ExponentialBackoff::new(Duration::from_millis(200), TIMEOUT);
+        let mut failures = FailureLog::default();
+        loop {
+            let began = Instant::now();
+            let connection = async {
+                let nats = Self::connect(config).await?;
+                nats.create_streams().await?;
+                failures.log_end("NATS works again");
+                tokio::select! {
+                    ended = session(&nats) => ended,
+                    () = nats.lost.notified() => Err(anyhow!("the connection broke")),
+                }
+            };
+            let Err(error) = Box::pin(connection).await;
+            failures.log("failed to use NATS", error.as_ref(), Some("sockets and ssh work without it"));
+            if began.elapsed() > backoff.max() {
+                backoff.reset();
+            }
+            sleep(backoff.next_delay()).await;
+        }
+    }
+
+    /// Makes a call to a machine or its keeper.
+    pub async fn call(&self, machine: &Name, call: &Call) -> Result<Reply> {
+        let reply = match call {
+            Call::Query(query) => self.ask(machine, query).await,
+            Call::Deliver(token) => self.enqueue(Stream::Orders, machine, token).await,
+            Call::Request(token) => self.enqueue(Stream::Requests, machine, token).await,
+            Call::Unsigned(..) | Call::Ask(_) | Call::Forward(..) => Ok(Reply::Refused(Reason::UnknownSender.refusal(
+                "what goes by NATS has to be signed",
+                "add a signer's key to ssh-agent, use `--key`, or log in as root with `--ssh`",
+            ))),
+        };
+        reply.with_context(|| format!("no answer from {machine} by NATS"))
+    }
+
+    fn query_subject(&self, machine: &Name) -> String {
+        format!("ops.query.{}.{machine}", self.workspace)
+    }
+
+    async fn ask(&self, machine: &Name, query: &Query) -> Result<Reply> {
+        parse(&self.client.request(self.query_subject(machine), serde_json::to_vec(query)?.into()).await?.payload)
+    }
+
+    async fn enqueue(&self, stream: Stream, machine: &Name, token: &str) -> Result<Reply> {
+        let inbox = self.client.new_inbox();
+        let mut replies = self.client.subscribe(inbox.clone()).await?;
+        let mut headers = HeaderMap::new();
+        headers.insert(REPLY_TO, inbox.as_str());
+        self.store(stream, machine.as_str(), headers, token).await?;
+        let reply = timeout(REPLY_TIME, replies.next()).await.ok().flatten();
+        parse(&reply.context("the token waits in its queue, for up to 10 minutes")?.payload)
+    }
+
+    /// Answers the questions for a machine.
+    pub async fn serve_queries(&self, machine: &Name, answer: impl AsyncFn(Query) -> Reply) -> Result<Infallible> {
+        let questions = self.client.subscribe(self.query_subject(machine)).await?;
+        let answer = &answer;
+        let answered = questions.map(Ok).try_for_each_concurrent(QUESTIONS, |message| async move {
+            let reply = match parse(&message.payload) {
+                Ok(query) => answer(query).await,
+                Err(error) => Reply::Refused(Reason::Malformed.refusal(error.to_string(), "see docs/orders.md")),
+            };
+            self.reply(message.reply.as_deref(), &reply).await
+        });
+        answered.await?;
+        bail!("the subscription has ended")
+    }
+
+    /// Answers the tokens in a machine's queue. A token leaves the queue only when it has its answer.
+    pub async fn serve_queue(
+        &self,
+        stream: Stream,
+        machine: &Name,
+        answer: impl AsyncFn(String) -> Reply,
+    ) -> Result<Infallible> {
+        let take = async |message: &jetstream::Message| {
+            let reply = answer(String::from_utf8_lossy(&message.payload).trim().to_owned()).await;
+            if matches!(reply, Reply::Unanswered(_)) {
+                return Ok(false);
+            }
+            let inbox = message.headers.as_ref().and_then(|headers| headers.get(REPLY_TO));
+            self.reply(inbox.map(async_nats::HeaderValue::as_str), &reply).await.map(|()| true)
+        };
+        self.consume(stream, Some(machine), take).await
+    }
+
+    /// Replies only to inboxes: a sender must not get this program to publish on another subject.
+    async fn reply(&self, inbox: Option<&str>, reply: &Reply) -> Result<()> {
+        let is_word =
+            |word: &str| !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || "_-".contains(c));
+        let is_inbox = |inbox: &&str| inbox.starts_with("_INBOX") && inbox.len() < 256 && inbox.split('.').all(is_word);
+        if let Some(inbox) = inbox.filter(is_inbox) {
+            self.client.publish(inbox.to_owned(), serde_json::to_vec(reply)?.into()).await?;
+        }
+        Ok(())
+    }
+}
