@@ -24,7 +24,7 @@ let
     else
       file;
 
-  # polkit sees the name of a unit and never its command. It gets no name for a transient unit, or else one of a template that exists.
+  # polkit sees the name of a unit and never its command. So the rule names the templates that exist, whose names no transient unit can take.
   operations = lib.attrNames cfg.settings.operations;
   polkitRule = ''
     polkit.addRule(function(action, subject) {

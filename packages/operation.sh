@@ -5,7 +5,6 @@
 #   ARGUMENTS    the patterns of the arguments that the operation takes, separated by spaces
 #
 # The script gets the argument as $1, and the functions below. If it defines `undo`, that runs when the script fails or is stopped.
-# shellcheck disable=SC2317,SC2329 # the script calls the functions
 set -euo pipefail
 
 readonly skipped=75 terminated=143

@@ -12,7 +12,7 @@ set -euo pipefail
 readonly runs=$STATE_DIRECTORY/runs day=86400
 
 findings=$(hatrack-keeper check machine 2>&1) || [ $? = 1 ] || findings="unknown: $findings"
-if [[ $findings = ok:* ]] || ! grep --quiet --extended-regexp "^($WAKE_FOR):" <<<"$findings"; then exit 0; fi
+grep --quiet --extended-regexp "^($WAKE_FOR):" <<<"$findings" || exit 0
 
 # A clock that was set back must not keep the persona asleep for years.
 recent=()

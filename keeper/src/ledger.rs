@@ -16,6 +16,7 @@ use hatrack_service::backoff::ExponentialBackoff;
 use hatrack_service::log::FailureLog;
 use hatrack_transport::nats::Nats;
 use hatrack_transport::{read_journal, socket};
+use nix::fcntl::{FcntlArg, FdFlag, fcntl};
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
@@ -45,7 +46,9 @@ pub async fn run(config: &Config) -> Result<Infallible> {
     let config::Ledger { repository: folder, remote, .. } = settings(config)?;
     let lock = fs::create_dir_all(folder).and_then(|()| File::open(folder));
     let lock = lock.with_context(|| format!("failed to open `{}`", folder.display()))?;
-    lock.try_lock().with_context(|| format!("another process writes `{}`", folder.display()))?;
+    // git inherits the lock, so that one which outlives this process is done before the next writer reads.
+    fcntl(&lock, FcntlArg::F_SETFD(FdFlag::empty()))?;
+    retry("another process writes the ledger", async || Ok(lock.try_lock()?)).await;
     // A git that was killed leaves its locks.
     for file in [BRANCH, "HEAD", "config", "packed-refs"] {
         _ = fs::remove_file(folder.join(format!("{file}.lock")));

@@ -179,13 +179,15 @@ impl Failure {
     }
 }
 
-/// Whether the server's certificate was signed by an unknown CA. The error inside an [`io::Error`] is not among its
-/// sources.
+/// Whether the server's certificate was signed by an unknown CA.
 fn has_unknown_issuer(error: &(dyn Error + 'static)) -> bool {
+    matches!(tls_error(error), Some(rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer)))
+}
+
+/// The error of TLS among the causes. The error inside an [`io::Error`] is not among its sources.
+pub(super) fn tls_error<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a rustls::Error> {
     let held = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
-    matches!(error.downcast_ref(), Some(rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer)))
-        || held.is_some_and(|held| has_unknown_issuer(held))
-        || error.source().is_some_and(has_unknown_issuer)
+    error.downcast_ref().or_else(|| tls_error(held?)).or_else(|| tls_error(error.source()?))
 }
 
 /// The parts of `metav1.Status` that the agent reads.

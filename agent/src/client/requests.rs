@@ -7,7 +7,7 @@ use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 
-use super::outcome::Failure;
+use super::outcome::{Failure, tls_error};
 
 /// Requests to the API server by verb and outcome.
 #[derive(Debug, Clone, Default)]
@@ -30,6 +30,8 @@ impl Requests {
         self.counts.get_or_create(&RequestLabels { verb, outcome }).inc();
         let mut since = self.away_since();
         match failure {
+            // The server runs, and a restart would not make the two trust each other.
+            Some(Failure::Unreachable(cause)) if tls_error(cause.as_ref()).is_some() => *since = None,
             Some(Failure::Unreachable(_) | Failure::Timeout(_)) => _ = since.get_or_insert_with(Instant::now),
             Some(Failure::Server { status, .. }) if status.is_server_error() => {
                 since.get_or_insert_with(Instant::now);
@@ -58,9 +60,15 @@ mod tests {
     #[test]
     fn only_silence_and_server_errors_count_as_away() {
         let answer = |status| Some(Failure::of_response(StatusCode::from_u16(status).unwrap(), None, b""));
-        for (failure, stays) in
-            [(answer(503), true), (answer(403), false), (answer(405), false), (answer(429), false), (None, false)]
-        {
+        let distrust = std::io::Error::other(rustls::Error::from(rustls::CertificateError::Expired));
+        for (failure, stays) in [
+            (answer(503), true),
+            (Some(Failure::Unreachable(distrust.into())), false),
+            (answer(403), false),
+            (answer(405), false),
+            (answer(429), false),
+            (None, false),
+        ] {
             let requests = Requests::default();
             requests.count("get", Some(&Failure::Timeout(Duration::ZERO)));
             let since = requests.away_since().unwrap();

@@ -1,14 +1,16 @@
 //! `check ledger`: the chains, the signatures, the history in git, and on the writer's machine the other copies.
 
 use std::io::{self, Write};
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use hatrack_ops::config::Config;
 use hatrack_ops::ledger::Ledger;
 use hatrack_ops::values::list;
 use hatrack_transport::{read_journal, socket};
 use jiff::Timestamp;
+use nix::unistd::Uid;
 
 use super::or_error;
 use crate::git::Repository;
@@ -36,6 +38,13 @@ async fn head(repository: &Repository<'_>) -> Result<String> {
 }
 
 async fn content(repository: &Repository<'_>, known_forks: &[String]) -> Result<(Ledger, Vec<String>)> {
+    // The configuration of a repository can make git run commands.
+    let folder = repository.0.display();
+    ensure!(
+        repository.0.metadata().with_context(|| format!("failed to open `{folder}`"))?.uid()
+            == Uid::effective().as_raw(),
+        "`{folder}` belongs to another user: check a clone of your own, or run `systemctl start hatrack-check-ledger`"
+    );
     let (head, mut ledger, mut findings) = (head(repository).await?, Ledger::default(), Vec::new());
     for (path, bytes) in repository.journals(&head).await? {
         findings.extend(ledger.load(&path, &bytes).err().map(|damage| format!("changed: {path}: {damage}")));

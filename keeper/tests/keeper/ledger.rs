@@ -1,6 +1,7 @@
 //! The ledger in plain git.
 
 use hatrack_site::{Site, playbook};
+use hatrack_testbed::Program;
 
 use crate::site;
 
@@ -28,7 +29,7 @@ async fn no_change_of_the_ledger_goes_unnoticed() {
     site.ok("hatrack op ask restart:a --why honest --key ada").await;
     has_journal(&site, "remote.git", "control-1", &site).await;
     site.says("hatrack-keeper check ledger", 0, &site.ok("ssh-keygen -l -f ada | cut -d ' ' -f 2").await).await;
-    site.says("hatrack-keeper ledger", 2, "another process writes").await;
+    Program::start(&mut site.command("exec hatrack-keeper ledger")).says("another process writes").await;
     for (change, words) in [
         ("sed -i s/honest/forged/", "line 3 is damaged"),
         ("sed -i -e s/honest/forged/ -e 3d", "not what its signer has signed"),
@@ -48,6 +49,7 @@ async fn no_change_of_the_ledger_goes_unnoticed() {
     ledger.says("failed to push the ledger").await;
     has_journal(&site, "ledger.git", "control-1", &site).await;
     site.says("hatrack-keeper check ledger bin", 2, "not a git repository").await;
+    site.says("chown nobody clone; hatrack-keeper check ledger clone", 2, "belongs to another user").await;
 }
 
 #[tokio::test]

@@ -10,6 +10,7 @@ mod orders;
 mod persons;
 mod radicle;
 mod requests;
+mod usb;
 
 use hatrack_site::Site;
 use hatrack_testbed::program;

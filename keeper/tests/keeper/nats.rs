@@ -4,9 +4,11 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use async_nats::jetstream::{self, stream};
+use futures::StreamExt;
 use hatrack_ops::protocol::{Call, Query};
 use hatrack_ops::token::{Claims, Kind};
 use hatrack_site::{NatsServer, Site, until};
+use hatrack_testbed::soon;
 use hatrack_transport::socket;
 use serde_json::json;
 
@@ -185,4 +187,26 @@ async fn a_stream_with_another_retention_is_refused_until_it_is_deleted() {
     site.ok("hatrack op ask restart:a --why x").await;
     jetstream.delete_stream("ops-cmd-home").await.unwrap();
     site.until("hatrack-keeper check contract").await;
+}
+
+#[tokio::test]
+async fn an_asker_chooses_neither_the_subject_of_the_reply_nor_what_a_person_signs() {
+    let server = NatsServer::start().await;
+    let (control, gpu) = pair(&server).await;
+    control.policy(&format!("{SIGN_ALL}while = 'api-away'"));
+    let (apply, _keeper) = (gpu.start("apply").await, control.start("keep").await);
+    apply.says("reading from NATS").await;
+    let client = async_nats::connect(server.url()).await.unwrap();
+    let mut replies = client.subscribe("*.reply").await.unwrap();
+    for (id, subject) in [("request-1", "other.reply"), ("request-12", "_INBOX.reply")] {
+        let mut headers = async_nats::HeaderMap::new();
+        headers.insert("Hatrack-Reply-To", subject);
+        client
+            .publish_with_headers("ops.pending.home.gpu-1", headers, request(&control, &gpu, id).await.into())
+            .await
+            .unwrap();
+    }
+    assert_eq!(soon("a reply", replies.next()).await.unwrap().subject.as_str(), "_INBOX.reply");
+    gpu.says("hatrack op held", 0, "a keeper sees that only on its own machine").await;
+    gpu.says("hatrack op sign request-1 --yes", 1, "several ids").await;
 }

@@ -9,7 +9,7 @@ async fn a_person_is_let_in_repairs_and_is_off_boarded() {
     let site = site("control-1").await;
     let (desk, without) = (Desk::of(&site).await, site.read("ops.toml"));
     let [make, add, status] = playbook("Let a person in");
-    desk.ok("printf '#!/bin/sh\\necho passphrase' >bin/type-in; chmod +x bin/type-in").await;
+    desk.script("type-in", "echo passphrase").await;
     desk.with("SSH_ASKPASS", "type-in").with("SSH_ASKPASS_REQUIRE", "force").ok(&format!("{make}\n{add}")).await;
     site.configure(&format!(
         "signers.bob = {{ key = '{}', scopes = ['restart:*'] }}",
@@ -63,4 +63,20 @@ async fn held_requests_are_decided_while_the_keeper_is_stopped() {
     site.says("hatrack op held", 0, "no request waits").await;
     assert_eq!(site.starts(), ["meanwhile", "a"]);
     assert_eq!(site.ok("jq -r 'select(.event == \"Started\" and .asker).why' journal.jsonl").await, words);
+}
+
+#[tokio::test]
+async fn a_stop_by_ssh_has_the_operation_undone_even_if_it_cannot_be_stored() {
+    let site = site("control-1").await;
+    let (_apply, desk) = (site.start("apply").await, Desk::of(&site).await);
+    site.manager.unit("hatrack-apply.service", "[Service]\nExecStart=/bin/true\n");
+    site.says("otto op stop", 1, "only root").await;
+    site.configure("apply.stop-file = '/dev/null/stopped'");
+    site.ok("hatrack op ask restart:wait --why x --no-wait").await;
+    site.until("test -s starts").await;
+    desk.says("hatrack op stop --on control-1", 2, "only until the next boot").await;
+    site.until("test -e undone; hatrack op log | grep Interrupted").await;
+    site.configure(&format!("apply.stop-file = '{}'", site.path("stopped").display()));
+    desk.says("hatrack op stop --on control-1", 0, "also after a reboot").await;
+    site.says("otto op ask restart:a --why x", 1, "hint: root allows them again").await;
 }

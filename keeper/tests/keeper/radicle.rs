@@ -1,1 +1,63 @@
-//! x
+//! The ledger in Radicle: two nodes on loopback that know no others.
+
+use std::path::PathBuf;
+use std::process::Command;
+
+use hatrack_site::{Shell, playbook};
+use hatrack_testbed::{Program, cached};
+
+use crate::site;
+
+const CRATES: [&str; 3] = ["radicle-cli@0.23.0", "radicle-node@0.21.1", "radicle-remote-helper@0.18.1"];
+
+fn programs() -> PathBuf {
+    let install = |folder: &std::path::Path| {
+        let (target, mut cargo) = (folder.join("target"), Command::new("cargo"));
+        cargo
+            .args(["install", "--locked", "--debug"])
+            .args(CRATES)
+            .arg("--root")
+            .arg(folder)
+            .arg("--target-dir")
+            .arg(&target);
+        anyhow::ensure!(cargo.env("CARGO_PROFILE_DEV_DEBUG", "false").status()?.success(), "Radicle was not built");
+        Ok(std::fs::remove_dir_all(target)?)
+    };
+    cached("radicle", &CRATES.join("+"), install).unwrap().join("bin")
+}
+
+async fn node(shell: &Shell, options: &str) -> Program {
+    let alone = r#".preferredSeeds = [] | .node.network = "test" | .node.peers = {type: "static"}"#;
+    shell.ok(&format!("cd $(rad path); jq '{alone}' config.json >new; mv new config.json")).await;
+    let node = Program::start(&mut shell.command(&format!("exec radicle-node --force {options} >&2")));
+    shell.until("rad node status --only nid").await;
+    node
+}
+
+#[tokio::test]
+#[ignore = "builds Radicle, which takes many minutes"]
+async fn the_ledger_is_replicated_between_two_nodes() {
+    let (programs, site) = (programs(), site("control-1").await);
+    site.ok(&format!("ln -s '{}'/* bin", programs.display())).await;
+    let (_apply, ledger) = (site.start("apply").await, site.start("ledger").await);
+    site.until("git -C ledger.git rev-parse main").await;
+    drop(ledger);
+    let [identity, clone, init, url] = playbook("Put the ledger into Radicle");
+    site.ok(&[identity, clone, init].join("\n")).await;
+    site.configure(&format!("ledger.remote = '{}'", site.ok(&url).await));
+
+    let reader = site.with("RAD_HOME", site.path("reader"));
+    let did = reader.ok("RAD_PASSPHRASE= rad auth --alias reader >&2; rad self --did").await;
+    let id =
+        site.ok(&format!("cd first; rad id update --title Share --description Share --allow {did} >&2; rad .")).await;
+    let address = format!("127.{}.{}.1:18776", fastrand::u8(1..), fastrand::u8(..));
+    let _nodes = (node(&site, &format!("--listen {address}")).await, node(&reader, "").await);
+    let writer = site.ok("rad node status --only nid").await;
+    reader.ok(&format!("rad node connect {writer}@{address}; rad clone {id} copy --seed {writer}")).await;
+
+    let ledger = site.start("ledger").await;
+    site.ok("hatrack op ask restart:a --why x --key ada").await;
+    reader.until("git -C copy pull --ff-only; cmp copy/control-1/*.jsonl journal.jsonl").await;
+    site.says("hatrack-keeper check ledger copy && hatrack-keeper check ledger", 0, "read 3 lines").await;
+    assert_eq!(ledger.count("failed to push the ledger"), 0);
+}

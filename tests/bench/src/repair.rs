@@ -29,9 +29,8 @@ pub(crate) async fn measure(table: &mut Table) -> Result<()> {
     site.ok("sed s/control-1/elsewhere/ ops.toml >elsewhere.toml").await;
     desk.ok("ssh-add ../ada").await;
     let pod = site.with("HATRACK_OPS_CONFIG", "elsewhere.toml");
-    let systemd = site.with("DBUS_SESSION_BUS_ADDRESS", site.manager.bus()).with("SYSTEMCTL_FORCE_BUS", "1");
     let ways: [(&str, &Shell, &str); 4] = [
-        ("systemctl", &systemd, "systemctl --user restart hatrack-op-restart@bare.service"),
+        ("systemctl", &site, "systemctl restart hatrack-op-restart@bare.service"),
         ("socket, through the keeper", &site, "otto op ask restart:a --why x"),
         ("ssh, with ssh-agent", &desk, "hatrack op ask restart:a --why x --on control-1"),
         ("NATS, through the keeper", &pod, "hatrack op ask restart:a --why x --on control-1 --key pod"),

@@ -32,8 +32,8 @@ impl Desk {
         );
         fs::write(home.join("sshd_config"), server).unwrap();
         fs::write(home.join("ssh_config"), client).unwrap();
-        fs::write(home.join("bin/ssh"), format!("#!/bin/sh\nexec /usr/bin/ssh -F {at}/ssh_config \"$@\"\n")).unwrap();
-        shell.ok("chmod +x bin/ssh; cp -P ../bin/hatrack* bin; mkdir -p .ssh /run/sshd").await;
+        shell.script("ssh", &format!("exec /usr/bin/ssh -F {at}/ssh_config \"$@\"")).await;
+        shell.ok("cp -P ../bin/hatrack* bin; mkdir -p .ssh /run/sshd").await;
         shell.ok("for key in host login; do ssh-keygen -q -t ed25519 -N '' -f $key; done").await;
         let agent = Program::start(&mut shell.command("exec ssh-agent -D -a $SSH_AUTH_SOCK >&2"));
         agent.says("Agent pid").await;

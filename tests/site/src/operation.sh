@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # An operation for tests: it notes each start, and its argument says how it ends.
-echo "$1 $EPOCHREALTIME" >>"$SITE/starts"
 undo() { touch "$SITE/undone"; }
+echo "$1 $EPOCHREALTIME" >>"$SITE/starts"
 case $1 in
 skip) skip "there is no need" ;;
 fail) fail "it is beyond repair" ;;

@@ -70,6 +70,13 @@ impl Shell {
         output.data.trim_end().to_owned()
     }
 
+    /// Puts a script on the path.
+    pub async fn script(&self, name: &str, text: &str) {
+        self.with("text", format!("#!/bin/sh\n{text}"))
+            .ok(&format!("cat >bin/{name} <<<\"$text\"; chmod +x bin/{name}"))
+            .await;
+    }
+
     /// Repeats a command until it succeeds.
     pub async fn until(&self, line: &str) {
         until(line, async || self.run(line).await.code == Some(0)).await;

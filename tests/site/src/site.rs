@@ -31,12 +31,19 @@ impl Site {
         for (name, program) in ["hatrack", "hatrack-keeper"].into_iter().zip(programs) {
             symlink(program.canonicalize().unwrap(), site.path("bin").join(name)).unwrap();
         }
-        // The programs may lie where only root can look.
-        let otto = "exec setpriv --reuid nobody --inh-caps +dac_override --ambient-caps +dac_override hatrack \"$@\"";
-        site.ok(&format!("printf '#!/bin/sh\\n%s\\n' '{otto}' >bin/otto; chmod +x bin/otto; touch ops.toml starts"))
-            .await;
-        site.ok("for key in ada keeper pod; do ssh-keygen -q -t ed25519 -N '' -f $key; done").await;
         let (at, bus) = (site.folder.path().display(), site.manager.bus());
+        for (name, command) in [
+            // The programs may lie where only root can look.
+            ("otto", "setpriv --reuid nobody --inh-caps +dac_override --ambient-caps +dac_override hatrack"),
+            (
+                "systemctl",
+                &format!("env DBUS_SESSION_BUS_ADDRESS={bus} SYSTEMCTL_FORCE_BUS=1 /usr/bin/systemctl --user"),
+            ),
+        ] {
+            site.script(name, &format!("exec {command} \"$@\"")).await;
+        }
+        site.ok("touch ops.toml starts").await;
+        site.ok("for key in ada keeper pod; do ssh-keygen -q -t ed25519 -N '' -f $key; done").await;
         let [ada, keeper, pod] = ["ada", "keeper", "pod"].map(|key| site.public_key(key));
         site.configure(&format!(
             "workspace = 'home'

@@ -18,7 +18,6 @@ systemd-sysusers /etc/sysusers.d/repair.conf
 ssh-keygen -q -t ed25519 -N '' -f /root/key
 sed -i "s#KEY-OF-THE-KEEPER#$(cat /root/key.pub)#" /etc/hatrack/ops.toml
 systemd-tmpfiles --create /etc/tmpfiles.d/secrets.conf
-systemctl restart polkit
 systemctl start hatrack-apply hatrack-keeper"#;
 
 /// A machine on which hatrack-apply and the keeper run, also after a boot.
@@ -33,7 +32,9 @@ async fn server(mut payload: Payload) -> Machine {
     }
     let mut file = |path: &str, content: &str| payload.file(path, content).unwrap();
     for (name, content) in files("tests/nix/texts/repair").filter(|(name, _)| name.starts_with("hatrack-")) {
-        file(&format!("/etc/systemd/system/{name}"), &content.replace("STEADY=60", "STEADY=1"));
+        // Shorter waits, and no watchdog that would end a frozen service.
+        let content = content.replace("STEADY=60", "STEADY=1").replace("OnActiveSec=2m", "OnActiveSec=1s");
+        file(&format!("/etc/systemd/system/{name}"), &content.replace("WatchdogSec=120", ""));
     }
     for (name, content) in files("packages/operations") {
         file(&format!("/nix/store/hatrack-op-{name}"), &content);

@@ -37,7 +37,7 @@ async fn firstaid_brings_back_a_hung_k3s_and_a_persona_can_only_ask() {
     let access =
         |identity| std::fs::read(cluster.plane.kubeconfig_via("https://127.0.0.1:6443", &identity).unwrap()).unwrap();
     let mut payload = Payload::default();
-    AgentFiles::new("control-1", &name).add_to(&mut payload).unwrap();
+    AgentFiles::new("phones-1", &name).add_to(&mut payload).unwrap();
     payload.secret("/etc/hatrack/kubeconfig", access(cluster.plane.node_identity(&name).unwrap())).unwrap();
     payload.root_secret("/etc/rancher/k3s/k3s.yaml", access(cluster.plane.admin_identity().unwrap())).unwrap();
     payload.program("/usr/local/bin/kubectl", &kubectl().unwrap()).unwrap();
@@ -57,7 +57,10 @@ async fn firstaid_brings_back_a_hung_k3s_and_a_persona_can_only_ask() {
 
     machine.run("systemctl kill --signal STOP k3s && systemctl restart hatrack-agent").await.unwrap();
     until(&machine, "hatrack-keeper check machine | grep ^api-away").await;
-    machine.run("systemctl start hatrack-wake-firstaid").await.unwrap();
+    machine.run("systemctl start hatrack-wake-firstaid.timer").await.unwrap();
+    until(&machine, "test -e /var/lib/hatrack-persona-firstaid").await;
+    machine.run("systemctl stop hatrack-wake-firstaid.timer").await.unwrap();
+    until(&machine, "systemctl is-active hatrack-wake-firstaid | grep -v activating").await;
     let report =
         says(&machine, "cat /var/lib/hatrack-persona-firstaid/reports/*/report.md", 0, "by the rule firstaid").await;
     assert!(report.contains("Done after"), "{report}");
@@ -84,13 +87,10 @@ async fn sandbox(machine: &Machine) {
     }
     assert!(!report.contains("hunter2") && !report.contains("this is incomplete"), "{report}");
 
-    machine.run("rm /usr/local/bin/kubectl; : >/etc/otto; systemctl start hatrack-wake-otto").await.unwrap();
-    machine
-        .run("systemctl is-failed hatrack-persona-otto && grep incomplete /run/hatrack-wake-otto/kubernetes.txt")
-        .await
-        .unwrap();
-    let runs =
-        machine.run("systemctl start hatrack-wake-otto && ls /var/lib/hatrack-persona-otto/reports").await.unwrap();
+    let silent = ": >/etc/otto; systemctl start hatrack-persona-otto; journalctl --sync; journalctl -t hatrack-persona";
+    says(machine, silent, 0, "neither a report nor a request").await;
+    machine.run("date +%s >>/var/lib/hatrack-wake-otto/runs && systemctl start hatrack-wake-otto").await.unwrap();
+    let runs = machine.run("ls /var/lib/hatrack-persona-otto/reports").await.unwrap();
     assert_eq!(runs.lines().count(), 2, "runsPerDay");
 }
 

@@ -13,11 +13,12 @@ async fn a_stop_ends_everything_and_outlasts_a_power_cut() {
     }
     let mut payload = Payload::default();
     payload.file("/etc/otto", "trap '' TERM; exec sleep 1001").unwrap();
+    payload.file("/run/hatrack-wake-otto/findings.txt", "").unwrap();
     let mut machine = server(payload).await;
     let [stop, log, go] = playbook("Stop everything");
     let endless =
         "echo 'echo started >>/root/starts; sync /root/starts /root; sleep 1002' >/nix/store/hatrack-op-drain.sh";
-    machine.run(&format!("{endless}; touch /root/starts; systemctl start --no-block hatrack-wake-otto")).await.unwrap();
+    machine.run(&format!("{endless}; systemctl start --no-block hatrack-persona-otto")).await.unwrap();
     until(&machine, "ps -C sleep -o args | grep 1001").await;
     machine.keep_files().await.unwrap();
     machine.run("hatrack op ask drain:a --why test --no-wait").await.unwrap();
@@ -27,6 +28,8 @@ async fn a_stop_ends_everything_and_outlasts_a_power_cut() {
     machine.run("systemctl kill --signal STOP hatrack-apply").await.unwrap();
     machine.run(&stop).await.unwrap();
     machine.run("! ps -C sleep && ! systemctl is-active hatrack-keeper").await.unwrap();
+    // The file system has no journal and gets no fsck, so its own tables are flushed. The content of files is not.
+    machine.run("sync /dev/vda").await.unwrap();
     machine.lose_power().await.unwrap();
     machine.power_on().await.unwrap();
 

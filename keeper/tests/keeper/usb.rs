@@ -1,0 +1,35 @@
+//! `usb-cycle` where `dummy_hcd` cannot go: behind a hub of USB 3, on files in the place of sysfs.
+
+use std::process::Command;
+
+/// A hub at port 1, with a phone at its port 2, at SuperSpeed. The buses are 9 and 10.
+const SYSFS: &str = "mount -t tmpfs none /sys
+    mkdir -p /sys/bus/usb/devices /sys/devices/0000:00:14.0 && cd /sys/devices/0000:00:14.0
+    for bus in 9 10; do
+        root=$PWD/usb$bus hub=$PWD/usb$bus/$bus-1
+        for port in $root/$bus-0:1.0/usb$bus-port1 $hub/$bus-1:1.0/$bus-1-port{2,3}; do mkdir -p $port; : >$port/disable; done
+        ln -s $root $root/$bus-0:1.0 $hub $hub/$bus-1:1.0 /sys/bus/usb/devices
+        echo 09 >$hub/bDeviceClass; ln -s $hub $root/$bus-0:1.0/usb$bus-port1/device
+    done
+    port=$hub/10-1:1.0/10-1-port2
+    ln -s $port usb9/9-1/9-1:1.0/9-1-port2/peer; mkdir $port/device; echo 00 >$port/device/bDeviceClass";
+
+#[test]
+fn both_halves_of_a_socket_are_switched_and_no_hub() {
+    for (slot, expected) in [
+        ("0000:00:14.0/1.2", "status 0\n10-1-port2\n9-1-port2\n"),
+        ("0000:00:14.0/1", "holds a hub: name the port of one device\nstatus 75\n"),
+        ("0000:00:14.1/1.2", "there is no port 0000:00:14.1/1.2: see hatrack phones\nstatus 75\n"),
+        ("phone", "is no slot: see hatrack phones\nstatus 75\n"),
+        ("../1", "takes only: *\nstatus 75\n"),
+    ] {
+        let script = format!(
+            "{SYSFS}; set +e; systemd-notify() {{ :; }}; export -f systemd-notify
+             ARGUMENTS='*' \"$0/operation.sh\" \"$0/operations/usb-cycle.sh\" {slot} 2>&1; echo status $?
+             grep -rlx 0 --include disable | cut -d / -f 4 | sort"
+        );
+        let packages = concat!(env!("CARGO_MANIFEST_DIR"), "/../packages");
+        let output = Command::new("unshare").args(["--mount", "bash", "-ec", &script, packages]).output().unwrap();
+        assert!(String::from_utf8_lossy(&output.stdout).ends_with(expected), "{slot}: {output:?}");
+    }
+}
