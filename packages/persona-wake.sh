@@ -31,7 +31,7 @@ collect() {
   case $1 in
   findings) printf '%s\n' "$findings" ;;
   journal) journalctl --no-pager --output=short-iso --lines=5000 ;;
-  kubernetes) timeout 120 kubectl --request-timeout=20s get nodes,pods,events --all-namespaces --output=wide ;;
+  kubernetes) timeout 180 kubectl --request-timeout=60s get nodes,pods,events --all-namespaces --output=wide ;;
   esac || echo "this is incomplete: its source has failed"
 }
 

@@ -46,7 +46,8 @@ async fn units(config: &Config) -> Result<Vec<String>> {
 }
 
 fn disk(config: &Config) -> Result<Vec<String>> {
-    let folder = config.apply.journal.parent().unwrap_or(Path::new("/"));
+    let journal = std::path::absolute(&config.apply.journal)?;
+    let folder = journal.parent().unwrap_or(Path::new("/"));
     let disk = statvfs(folder).with_context(|| format!("failed to measure the disk of `{}`", folder.display()))?;
     let free = disk.blocks_available().saturating_mul(disk.fragment_size());
     Ok((free < MIN_FREE)

@@ -59,8 +59,8 @@ async fn firstaid_brings_back_a_hung_k3s_and_a_persona_can_only_ask() {
     until(&machine, "hatrack-keeper check machine | grep ^api-away").await;
     machine.run("systemctl start hatrack-wake-firstaid.timer").await.unwrap();
     until(&machine, "test -e /var/lib/hatrack-persona-firstaid").await;
-    machine.run("systemctl stop hatrack-wake-firstaid.timer").await.unwrap();
-    until(&machine, "systemctl is-active hatrack-wake-firstaid | grep -v activating").await;
+    // The second command joins the run that the timer has started.
+    machine.run("systemctl stop hatrack-wake-firstaid.timer && systemctl start hatrack-wake-firstaid").await.unwrap();
     let report =
         says(&machine, "cat /var/lib/hatrack-persona-firstaid/reports/*/report.md", 0, "by the rule firstaid").await;
     assert!(report.contains("Done after"), "{report}");
