@@ -36,11 +36,13 @@ scripts: rust go setup
 	tests/nix/run
 
 # What hatrack costs, beside its targets. Root is needed for uevents. TOPICS=--help lists what can be measured alone.
+# The agent is built alone, as the flake builds it: the features that other programs select would add to its size.
 bench: rust go setup
-	cargo build --profile packaged --package hatrack --package hatrack-agent --package hatrack-operator --package hatrack-fleet --package hatrack-bench
+	cargo build --profile packaged $(addprefix --package hatrack-,operator fleet keeper bench) --package hatrack
+	cargo build --profile packaged --package hatrack-agent
 	ulimit -n "$$(ulimit -Hn)" && built="$${CARGO_TARGET_DIR:-target}/packaged" && \
 	HATRACK_AGENT="$$built/hatrack-agent" HATRACK_OPERATOR="$$built/hatrack-operator" HATRACK_FLEET="$$built/hatrack-fleet" \
-	HATRACK_CLI="$$built/hatrack" "$$built/hatrack-bench" $(TOPICS)
+	HATRACK_KEEPER="$$built/hatrack-keeper" HATRACK_CLI="$$built/hatrack" "$$built/hatrack-bench" $(TOPICS)
 
 # The pictures of docs/pictures.md.
 pictures: rust

@@ -52,6 +52,7 @@
           hatrack-fleet
           hatrack-init
           hatrack-install
+          hatrack-keeper
           hatrack-operator
           ;
         inherit installer;

@@ -143,6 +143,7 @@ lib.filterAttrs (name: _: !isBeyond name) (
       hatrack-fleet
       hatrack-init
       hatrack-install
+      hatrack-keeper
       hatrack-operator
       ;
     nodes = inputs.self.packages.${system}.nodes;

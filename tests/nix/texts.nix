@@ -325,4 +325,4 @@ let
     self.lib.clusterNodes self.nixosConfigurations
   );
 in
-texts // machines // layouts // society // fleet // nodes
+texts // machines // layouts // society // fleet // nodes // import ./repair.nix self

@@ -21,8 +21,6 @@ use crate::snapshot;
 /// Tells one start of a machine from the next.
 const BOOT: &str = "cat /proc/sys/kernel/random/boot_id";
 
-const FORGET_PAYLOAD: &str = "dd if=/dev/zero of=/dev/vdb bs=1k count=1 conv=fsync";
-
 /// A virtual machine. It is gone with its value, and its disks with it.
 pub struct Machine {
     image: Image,
@@ -67,7 +65,7 @@ impl Machine {
     /// The same, started by systemd-boot from `/dev/vdc`. The payload is unpacked in this boot only.
     pub async fn boot_from_disk(payload: Payload) -> Result<Self> {
         let machine = Self::boot_on(Board::Disk, payload).await?;
-        machine.run(FORGET_PAYLOAD).await?;
+        machine.keep_files().await?;
         Ok(machine)
     }
 
@@ -224,13 +222,13 @@ impl Machine {
     /// Reboots the machine, as a person does in it, and waits until it answers. What the test brought is not unpacked again: files
     /// are as the machine left them.
     pub async fn reboot(&self) -> Result<()> {
-        self.restart_by("systemctl reboot").await
+        self.reboot_by("systemctl reboot").await
     }
 
-    /// The same by a command that makes it restart.
-    pub async fn restart_by(&self, command: &str) -> Result<()> {
+    /// The same by another command.
+    pub async fn reboot_by(&self, command: &str) -> Result<()> {
         timed("rebooted, answers", async {
-            self.run(FORGET_PAYLOAD).await?;
+            self.keep_files().await?;
             let Running { qemu, control } = self.running()?;
             let before = control.ask(BOOT, qemu).await?;
             control.give(command).await?;
@@ -240,6 +238,16 @@ impl Machine {
             Ok(())
         })
         .await
+    }
+
+    /// Flushes the files as they are now, and keeps the next boot from unpacking what the test brought over them.
+    pub async fn keep_files(&self) -> Result<()> {
+        self.run("dd if=/dev/zero of=/dev/vdb bs=1k count=1 conv=fsync && sync").await.map(drop)
+    }
+
+    /// Boots a machine without UEFI that has lost its power, from its own disk as that was left.
+    pub async fn power_on(&mut self) -> Result<()> {
+        timed("powered on again, answers", self.start(Start::Cold(Board::Legacy))).await
     }
 
     /// Takes the power away: what the machine had not flushed to its disk is lost.

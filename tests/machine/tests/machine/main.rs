@@ -14,6 +14,7 @@ mod netboot;
 mod package;
 mod phones;
 mod preflight;
+mod repair;
 mod report;
 mod society;
 mod tpm;

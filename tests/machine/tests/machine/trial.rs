@@ -137,7 +137,7 @@ async fn silence_or_a_power_cut_at_any_step_of_a_trial_leaves_a_system_that_was_
     }
     let machine = boot(Payload::default()).await;
     let after = async |command: String| {
-        machine.restart_by(&command).await.unwrap();
+        machine.reboot_by(&command).await.unwrap();
         settled(&machine).await
     };
     for how in ["reboot", "no-way-back"] {
