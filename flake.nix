@@ -37,9 +37,11 @@
         inherit (pkgs)
           hatrack
           hatrack-agent
+          hatrack-image
           hatrack-init
           hatrack-install
           hatrack-operator
+          hatrack-operator-image
           ;
         default = pkgs.hatrack;
         # The ClusterNode of each host, for k8s/nodes.

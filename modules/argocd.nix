@@ -18,6 +18,10 @@ let
         ClusterNode = ../k8s/apps/health/clusternode.lua;
         Hat = ../k8s/apps/health/hat.lua;
         HatBinding = ../k8s/apps/health/hatbinding.lua;
+        Agent = ../k8s/apps/health/agent.lua;
+        Memory = ../k8s/apps/health/memory.lua;
+        Proposal = ../k8s/apps/health/proposal.lua;
+        Umwelt = ../k8s/apps/health/umwelt.lua;
       };
   serves = config.hatrack.k3s.enable && config.hatrack.k3s.role == "server";
 in

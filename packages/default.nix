@@ -16,6 +16,14 @@ final: _prev: {
     selfDescribing = true;
   };
 
+  hatrack-operator-image = final.callPackage ./image.nix { program = final.hatrack-operator; };
+
+  # With a shell, for agents that are scripts.
+  hatrack-image = final.callPackage ./image.nix {
+    program = final.hatrack;
+    tools = [ final.busybox ];
+  };
+
   hatrack-init = final.callPackage ./init.nix { };
   hatrack-install = final.callPackage ./install.nix { };
 }

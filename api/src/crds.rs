@@ -3,9 +3,20 @@
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::CustomResourceExt;
 
-use crate::{ClusterNode, Hat, HatBinding, HatPolicy, HatSwap};
+use crate::{Agent, ClusterNode, Hat, HatBinding, HatPolicy, HatSwap, Memory, Pheromone, Proposal, Umwelt};
 
 /// All CustomResourceDefinitions, in display order.
 pub fn all() -> Vec<CustomResourceDefinition> {
-    vec![ClusterNode::crd(), Hat::crd(), HatBinding::crd(), HatSwap::crd(), HatPolicy::crd()]
+    vec![
+        ClusterNode::crd(),
+        Hat::crd(),
+        HatBinding::crd(),
+        HatSwap::crd(),
+        HatPolicy::crd(),
+        Agent::crd(),
+        Umwelt::crd(),
+        Memory::crd(),
+        Pheromone::crd(),
+        Proposal::crd(),
+    ]
 }

@@ -4,6 +4,7 @@
 //! on their fields.
 
 pub mod access;
+pub mod agent;
 pub mod cluster_node;
 pub mod crds;
 pub mod enrollment;
@@ -12,13 +13,23 @@ pub mod hat;
 pub mod hat_binding;
 pub mod hat_policy;
 pub mod hat_swap;
+pub mod memory;
+mod patterns;
+pub mod pheromone;
+pub mod proposal;
 pub mod quantity;
+pub mod umwelt;
 
+pub use agent::Agent;
 pub use cluster_node::{ClusterNode, ClusterNodeSpec, ClusterNodeStatus};
 pub use hat::{Hat, HatSpec, HatStatus};
 pub use hat_binding::{HatBinding, HatBindingSpec, HatBindingStatus};
 pub use hat_policy::{HatPolicy, HatPolicySpec, HatPolicyStatus};
 pub use hat_swap::{HatSwap, HatSwapSpec};
+pub use memory::Memory;
+pub use pheromone::Pheromone;
+pub use proposal::Proposal;
+pub use umwelt::Umwelt;
 
 /// API group of the resources, and domain of the labels.
 pub const GROUP: &str = "society.zeta.io";

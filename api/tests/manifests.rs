@@ -52,7 +52,18 @@ fn every_kind_has_a_short_name_and_the_category_society() {
         assert_eq!(names.categories.unwrap_or_default(), ["society"], "{}", names.kind);
         (names.kind, names.short_names.unwrap_or_default().join(","))
     });
-    let short = [("ClusterNode", "cn"), ("Hat", "ht"), ("HatBinding", "hb"), ("HatSwap", "hs"), ("HatPolicy", "hp")];
+    let short = [
+        ("ClusterNode", "cn"),
+        ("Hat", "ht"),
+        ("HatBinding", "hb"),
+        ("HatSwap", "hs"),
+        ("HatPolicy", "hp"),
+        ("Agent", "ag"),
+        ("Umwelt", "uw"),
+        ("Memory", "mem"),
+        ("Pheromone", "ph"),
+        ("Proposal", "prop"),
+    ];
     assert_eq!(names.collect::<Vec<_>>(), short.map(|(kind, short)| (kind.to_owned(), short.to_owned())));
 }
 

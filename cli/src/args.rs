@@ -1,22 +1,26 @@
 //! Commands and options. `options` has the groups of options that several commands share, `values` the parsers of values.
 
+mod agents;
 mod hats;
 mod machines;
 mod node;
 mod options;
 mod program;
+mod proposals;
 mod token;
 mod values;
 
 use clap::{Parser, Subcommand, ValueEnum};
 
+pub use self::agents::{Agents, Probe, Signal, Signals};
 pub use self::hats::{Bindings, Cosign, Graph, Hats, IdentityOptions, Plan, Release, Schedule, Verdict, Wear, Why};
 pub use self::machines::{Discover, Nodes, Order, Phones, Register, Top, Try};
 pub use self::node::{Node, NodeVerb, OneNode, Remove};
-pub use self::options::{ClusterOptions, Format, MachineOptions, OutputOptions};
+pub use self::options::{ClusterOptions, Format, MachineOptions, NamespaceOptions, OutputOptions};
 pub use self::program::{Completions, Init, Manual, Mcp, ProbeNvml};
+pub use self::proposals::{ApplyProposals, CreateProposal, Proposal, ProposalVerb, Proposals, ReviewProposal};
 pub use self::token::{CreateToken, ListTokens, RevokeToken, Token, TokenVerb};
-pub use self::values::SkillFilter;
+pub use self::values::{SkillFilter, object_name};
 
 const EXIT_CODES: &str = "\
 Exit codes: 0 success, 1 the answer is no, 2 error.
@@ -73,6 +77,12 @@ pub enum Command {
     Release(Release),
     Cosign(Cosign),
     Verdict(Verdict),
+    Agents(Agents),
+    Signals(Signals),
+    Signal(Signal),
+    Proposals(Proposals),
+    Proposal(Proposal),
+    Probe(Probe),
     Mcp(Mcp),
     Init(Init),
     Completions(Completions),

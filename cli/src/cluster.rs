@@ -15,12 +15,12 @@ pub mod watch;
 use std::path::{Path, PathBuf};
 
 use hatrack_api::hat_binding::HatBindingSpec;
-use hatrack_api::{ClusterNode, HatBinding, HatSwap};
+use hatrack_api::{Agent, ClusterNode, HatBinding, HatSwap};
 use kube::ResourceExt;
 
 use self::folder::Folder;
 use self::folder::schedule::Pass;
-use self::kind::Kind;
+use self::kind::{Kind, Namespaced};
 use self::kubernetes::Kubernetes;
 use self::request::HatRequest;
 use self::snapshot::Snapshot;
@@ -30,7 +30,7 @@ use crate::hints::{cluster_option, create_first_hats};
 use crate::registration::{Registered, Registration, RegistrationError};
 
 /// Maximum number of attempts to update an object that others update at the same time.
-const MAX_ATTEMPTS: usize = 8;
+pub const MAX_ATTEMPTS: usize = 8;
 
 pub enum Cluster {
     Folder(Folder),
@@ -53,6 +53,8 @@ impl NotFound {
             "node" => ("nodes", "nodes"),
             "hat" => ("hats", "hats"),
             "binding" => ("bindings", "bindings"),
+            "agent" => ("agents", "agents"),
+            "proposal" => ("proposals", "proposals"),
             "token" => ("token list", "tokens"),
             "policy" => return Some(format!("{}; hats need the policy", create_first_hats(folder))),
             _ => return None,
@@ -82,6 +84,32 @@ impl Cluster {
         match self {
             Self::Folder(folder) => Ok(folder.snapshot()?),
             Self::Kubernetes(kubernetes) => Ok(kubernetes.snapshot().await?),
+        }
+    }
+
+    /// The same with Agents and Umwelts, as far as the cluster has them and the user may list them.
+    pub async fn snapshot_with_umwelts(&self) -> anyhow::Result<Snapshot> {
+        let mut snapshot = self.snapshot().await?;
+        if let Self::Kubernetes(kubernetes) = self
+            && kubernetes.serves::<Agent>().await?
+        {
+            match tokio::try_join!(kubernetes.list_in(None), kubernetes.list_in(None)) {
+                Err(error) if error.is_forbidden() => snapshot.lacks_umwelts = true,
+                lists => (snapshot.agents, snapshot.umwelts) = lists?,
+            }
+        }
+        Ok(snapshot)
+    }
+
+    /// The objects in a namespace, or in all namespaces. No copy of them is kept.
+    pub async fn list_in<K: Namespaced>(&self, namespace: Option<&str>) -> anyhow::Result<Vec<K>> {
+        match self {
+            Self::Folder(folder) => {
+                let mut objects = folder.list::<K>()?;
+                objects.retain(|object| namespace.is_none() || object.namespace().as_deref() == namespace);
+                Ok(objects)
+            }
+            Self::Kubernetes(kubernetes) => Ok(kubernetes.list_in(namespace).await?),
         }
     }
 
@@ -123,11 +151,7 @@ impl Cluster {
     /// The bindings in a namespace, or in all namespaces.
     pub async fn bindings(&self, namespace: Option<&str>) -> anyhow::Result<Vec<HatBinding>> {
         match self {
-            Self::Folder(folder) => {
-                let mut bindings = folder.list::<HatBinding>()?;
-                bindings.retain(|binding| namespace.is_none() || binding.namespace().as_deref() == namespace);
-                Ok(bindings)
-            }
+            Self::Folder(_) => self.list_in(namespace).await,
             Self::Kubernetes(kubernetes) => Ok(kubernetes.list_bindings(namespace).await?),
         }
     }
@@ -216,6 +240,16 @@ impl Cluster {
         }
     }
 
+    /// Watches a namespace, or all namespaces. A folder is always watched as a whole.
+    pub fn watch_in<K: Namespaced>(&self, namespace: Option<&str>) -> anyhow::Result<Watch<K>> {
+        match self {
+            Self::Folder(_) => self.watch(),
+            Self::Kubernetes(kubernetes) => {
+                Ok(Watch::Kubernetes(KubernetesWatch::open(kubernetes.watch_api_in(namespace), None)))
+            }
+        }
+    }
+
     /// Watches the records of transitions.
     pub fn watch_records(&self) -> anyhow::Result<Watch<HatSwap>> {
         match self {
@@ -231,7 +265,7 @@ impl Cluster {
         match self {
             Self::Folder(folder) => Ok(Watch::Folder(FolderWatch::open::<HatBinding>(folder.clone())?)),
             Self::Kubernetes(kubernetes) => {
-                Ok(Watch::Kubernetes(KubernetesWatch::open(kubernetes.watch_bindings_api(namespace), name)))
+                Ok(Watch::Kubernetes(KubernetesWatch::open(kubernetes.watch_api_in(namespace), name)))
             }
         }
     }

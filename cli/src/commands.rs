@@ -1,5 +1,6 @@
 //! The commands, one file each. Commands that list objects share `list` and `watch`.
 
+mod agents;
 mod bindings;
 mod completions;
 mod cosign;
@@ -14,9 +15,14 @@ mod node;
 mod nodes;
 mod phones;
 mod plan;
+mod probe;
+mod proposal;
+mod proposals;
 mod register;
 mod release;
 mod schedule;
+mod signal;
+mod signals;
 mod token;
 mod top;
 mod r#try;
@@ -27,7 +33,7 @@ mod why;
 
 use std::process::ExitCode;
 
-use hatrack_discover::nvidia::probe;
+use hatrack_discover::nvidia;
 
 use crate::args::Command;
 use crate::exit::Exit;
@@ -53,12 +59,18 @@ pub fn run(command: Command, printer: &Printer) -> anyhow::Result<ExitCode> {
         Command::Release(options) => block_on(release::run(&options, printer)),
         Command::Cosign(options) => block_on(cosign::run(&options, printer)),
         Command::Verdict(options) => block_on(verdict::run(&options, printer)),
+        Command::Agents(options) => block_on(agents::run(&options, printer)),
+        Command::Signals(options) => block_on(signals::run(&options, printer)),
+        Command::Signal(options) => block_on(signal::run(options, printer)),
+        Command::Proposals(options) => block_on(proposals::run(&options, printer)),
+        Command::Proposal(options) => block_on(proposal::run(options, printer)),
+        Command::Probe(options) => block_on(probe::run(&options, printer)),
         Command::Mcp(options) => block_on(mcp::run(&options)),
         Command::Init(options) => init::run(&options, printer),
         Command::Completions(options) => completions::run(&options, printer),
         Command::Manual(options) => manual::run(&options, printer),
         // Without a runtime, because NVML may never return.
-        Command::ProbeNvml(options) => return Ok(probe::run(options.watch)),
+        Command::ProbeNvml(options) => return Ok(nvidia::probe::run(options.watch)),
     };
     Ok(exit?.into())
 }

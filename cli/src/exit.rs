@@ -2,6 +2,8 @@
 
 use std::process::ExitCode;
 
+use tokio::signal::unix::{SignalKind, signal};
+
 /// How a command ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exit {
@@ -23,5 +25,14 @@ impl From<Exit> for ExitCode {
             Exit::Error => Self::from(2),
             Exit::Code(code) => Self::from(code),
         }
+    }
+}
+
+/// Runs a command until SIGTERM. The first process of a container ignores that signal unless it has a handler.
+pub async fn until_terminated(command: impl Future<Output = anyhow::Result<Exit>>) -> anyhow::Result<Exit> {
+    let mut terminated = signal(SignalKind::terminate())?;
+    tokio::select! {
+        exit = Box::pin(command) => exit,
+        _ = terminated.recv() => Ok(Exit::Success),
     }
 }

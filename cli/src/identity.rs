@@ -19,8 +19,17 @@ pub struct Identity {
 
 /// The identity of the service account in the options, or else of the user.
 pub async fn of(cluster: &Cluster, options: &IdentityOptions) -> anyhow::Result<Identity> {
+    find(cluster, Some(options)).await
+}
+
+/// The SPIFFE id of the user, for commands that cannot act as another.
+pub async fn own(cluster: &Cluster) -> anyhow::Result<String> {
+    Ok(find(cluster, None).await?.spiffe_id)
+}
+
+async fn find(cluster: &Cluster, options: Option<&IdentityOptions>) -> anyhow::Result<Identity> {
     let policy = cluster.get::<HatPolicy>(NAME).await?.ok_or_else(|| cluster.not_found::<HatPolicy>(NAME))?.spec;
-    if let Some(account) = &options.as_service_account {
+    if let Some(account) = options.and_then(|options| options.as_service_account.as_ref()) {
         let spiffe_id = spiffe_id(&policy, &account.namespace, &account.name);
         return Ok(Identity { spiffe_id, account: Some(account.clone()) });
     }
@@ -29,24 +38,52 @@ pub async fn of(cluster: &Cluster, options: &IdentityOptions) -> anyhow::Result<
         Cluster::Folder(_) => std::env::var("USER").unwrap_or_default(),
         Cluster::Kubernetes(kubernetes) => kubernetes.user().await?,
     };
-    let account = user.strip_prefix("system:serviceaccount:").and_then(|rest| rest.split_once(':'));
-    let account =
-        account.map(|(namespace, name)| ServiceAccountRef { namespace: namespace.to_owned(), name: name.to_owned() });
+    let account = account_of(&user);
     match identity_of(&policy, &user) {
         Some(spiffe_id) => Ok(Identity { spiffe_id, account }),
-        None => Err(unknown_user(&user, policy.trust_domain.as_deref().unwrap_or(throttle::TRUST_DOMAIN)).into()),
+        None => Err(unknown_user(
+            &user,
+            policy.trust_domain.as_deref().unwrap_or(throttle::TRUST_DOMAIN),
+            options.is_some(),
+        )
+        .into()),
     }
 }
 
-fn unknown_user(user: &str, domain: &str) -> CommandError {
+fn account_of(user: &str) -> Option<ServiceAccountRef> {
+    let (namespace, name) = user.strip_prefix("system:serviceaccount:")?.split_once(':')?;
+    Some(ServiceAccountRef { namespace: namespace.to_owned(), name: name.to_owned() })
+}
+
+/// The user, if it is a service account.
+pub async fn account(cluster: &Cluster) -> anyhow::Result<Option<ServiceAccountRef>> {
+    match cluster {
+        Cluster::Folder(_) => Ok(None),
+        Cluster::Kubernetes(kubernetes) => Ok(account_of(&kubernetes.user().await?)),
+    }
+}
+
+/// The user as the author of a signal or proposal. In its own namespace, a service account need not read the trust domain for that.
+pub async fn author(cluster: &Cluster, namespace: &str) -> anyhow::Result<String> {
+    match account(cluster).await? {
+        Some(account) if account.namespace == namespace => Ok(account.name),
+        _ => own(cluster).await,
+    }
+}
+
+fn unknown_user(user: &str, domain: &str, has_option: bool) -> CommandError {
     const ACCOUNT: &str = "use `--as-service-account NAMESPACE/NAME`";
     if user.is_empty() {
-        return CommandError::refused("the current user has no name, and so no SPIFFE id", ACCOUNT);
+        return CommandError::refused(
+            "the current user has no name, and so no SPIFFE id",
+            if has_option { ACCOUNT } else { "set the variable USER" },
+        );
     }
+    let other = if has_option { format!(", or {ACCOUNT}") } else { String::new() };
     let identity = format!("{{user: {user}, spiffeID: spiffe://{domain}/people/{user}}}");
     CommandError::refused(
         format!("the user `{user}` has no SPIFFE id"),
-        format!("ask an administrator to add `{identity}` to spec.identities of HatPolicy default, or {ACCOUNT}"),
+        format!("ask an administrator to add `{identity}` to spec.identities of HatPolicy default{other}"),
     )
 }
 

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use hatrack_api::{ClusterNode, Hat, HatBinding, HatPolicy, HatSwap};
+use hatrack_api::{Agent, ClusterNode, Hat, HatBinding, HatPolicy, HatSwap, Pheromone, Proposal, Umwelt};
 use k8s_openapi::jiff::Timestamp;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::cluster::Cluster;
 use crate::cluster::copies::Copies;
+use crate::cluster::kind::Namespaced;
 use crate::cluster::kubernetes::{self, Kubernetes};
 use crate::cluster::watch::{Change, Watch};
 use crate::view::picture::{Picture, Pictured};
@@ -77,6 +78,18 @@ impl Live {
         self.follow(Cluster::watch::<HatBinding>);
         self.follow(Cluster::watch::<HatPolicy>);
         self.follow::<HatSwap>(Cluster::watch_records);
+        self.follow_optional::<Agent>();
+        self.follow_optional::<Umwelt>();
+        self.follow_optional::<Pheromone>();
+        if self.cluster.is_folder() {
+            self.picture().lack::<Proposal>();
+        } else {
+            self.follow_optional::<Proposal>();
+        }
+    }
+
+    fn follow_optional<K: Pictured + Namespaced>(&mut self) {
+        self.watches.spawn(follow_optional::<K>(self.cluster(), self.sender.clone()));
     }
 
     fn follow<K: Pictured>(&mut self, open: fn(&Cluster) -> anyhow::Result<Watch<K>>) {
@@ -148,21 +161,7 @@ async fn follow<K: Pictured>(
     let (shortest, longest) = RETRY_PAUSES;
     let mut pause = shortest;
     loop {
-        let error = match open() {
-            Ok(mut watch) => loop {
-                match watch.next().await {
-                    Ok(Change::Error(error)) | Err(error) => break error,
-                    Ok(change) => {
-                        pause = shortest;
-                        let apply = |picture: &mut Picture| picture.apply(change, Timestamp::now());
-                        if changes.send(Message::Change(Box::new(apply))).await.is_err() {
-                            return;
-                        }
-                    }
-                }
-            },
-            Err(error) => error,
-        };
+        let Some(error) = forward(open(), None, &changes, &mut pause).await else { return };
         let is_denied = error.downcast_ref().is_some_and(kubernetes::Error::is_denied);
         if is_denied {
             copies.forget::<K>();
@@ -173,6 +172,58 @@ async fn follow<K: Pictured>(
         }
         sleep(pause).await;
         pause = longest.min(2 * pause);
+    }
+}
+
+/// The same for a kind that the cluster may lack, and that the user may be able to list only in its own namespace.
+async fn follow_optional<K: Pictured + Namespaced>(cluster: Arc<Cluster>, changes: mpsc::Sender<Message>) {
+    let (mut pause, longest) = RETRY_PAUSES;
+    let mut only = None;
+    while let Some(error) = forward(cluster.watch_in::<K>(only), only, &changes, &mut pause).await {
+        let is = |test: fn(&kubernetes::Error) -> bool| error.downcast_ref().is_some_and(test);
+        let (is_denied, is_missing) = (is(kubernetes::Error::is_denied), is(kubernetes::Error::is_not_found));
+        only = (is_denied && only.is_none()).then(|| cluster.namespace());
+        if only.is_some() {
+            continue;
+        }
+        let fail = move |picture: &mut Picture| {
+            if is_missing {
+                picture.lack::<K>();
+            } else {
+                picture.fail::<K>(&error, is_denied, Timestamp::now());
+            }
+        };
+        if changes.send(Message::Change(Box::new(fail))).await.is_err() {
+            return;
+        }
+        sleep(pause).await;
+        pause = longest.min(2 * pause);
+    }
+}
+
+/// Passes the changes of a watch on, each of which resets the pause. Returns its error; `None` if nobody listens any more.
+async fn forward<K: Pictured>(
+    watch: anyhow::Result<Watch<K>>,
+    only: Option<&str>,
+    changes: &mpsc::Sender<Message>,
+    pause: &mut Duration,
+) -> Option<anyhow::Error> {
+    let mut watch = match watch {
+        Ok(watch) => watch,
+        Err(error) => return Some(error),
+    };
+    loop {
+        let change = match watch.next().await {
+            Ok(Change::Error(error)) | Err(error) => return Some(error),
+            Ok(change) => change,
+        };
+        *pause = RETRY_PAUSES.0;
+        let only = only.map(str::to_owned);
+        let apply = |picture: &mut Picture| {
+            picture.limit::<K>(only);
+            picture.apply(change, Timestamp::now());
+        };
+        changes.send(Message::Change(Box::new(apply))).await.ok()?;
     }
 }
 

@@ -1,6 +1,7 @@
 //! Formats data for people.
 
 pub mod age;
+pub mod agents;
 pub mod amount;
 pub mod bindings;
 pub mod changes;
@@ -13,8 +14,10 @@ pub mod nodes;
 pub mod order;
 pub mod phones;
 pub mod picture;
+pub mod proposals;
 pub mod resources;
 pub mod screen;
+pub mod signals;
 pub mod table;
 pub mod tokens;
 pub mod transitions;

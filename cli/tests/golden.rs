@@ -4,6 +4,7 @@
 #![expect(clippy::needless_pass_by_value, reason = "callers pass the result of `json!`")]
 
 mod golden {
+    mod agents;
     mod errors;
     mod examples;
     mod hats;
@@ -13,6 +14,7 @@ mod golden {
     mod mcp;
     mod nodes;
     mod phones;
+    mod probe;
     mod released;
     pub mod samples;
     pub mod society;

@@ -29,6 +29,7 @@ pub mod supervision;
 pub mod throttles;
 pub mod ticks;
 mod types;
+pub mod umwelts;
 pub mod world;
 
 pub use action::{Action, Plan, Uid};

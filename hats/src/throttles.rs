@@ -15,7 +15,7 @@ use crate::objects::{created, status_of};
 pub use crate::request::Limits;
 use crate::request::Request;
 pub use crate::types::{Held, Rule, Rules};
-use crate::{conflicts, new_hats, quorum, succession, supervision};
+use crate::{conflicts, new_hats, quorum, succession, supervision, umwelts};
 
 /// Fails with the reason if the rule holds the request.
 type Check = fn(&Request<'_>) -> Result<(), Held>;
@@ -35,13 +35,17 @@ const ADMISSION: [(Rule, Check); 10] = [
 
 /// Checks the enforced rules, and fails with the first that holds the request.
 pub(crate) fn admit(rules: Rules, request: &Request<'_>) -> Result<(), Held> {
+    if rules.has_umwelts() {
+        umwelts::affords(request)?;
+    }
     let mut enforced = ADMISSION.iter().filter(|(rule, _)| rules.has(*rule));
     enforced.try_for_each(|(_, check)| check(request))
 }
 
 /// Every rule that holds a request.
 pub(crate) fn obstacles(request: &Request<'_>) -> Vec<Held> {
-    ADMISSION.iter().filter_map(|(_, check)| check(request).err()).collect()
+    let others = ADMISSION.iter().filter_map(|(_, check)| check(request).err());
+    umwelts::affords(request).err().into_iter().chain(others).collect()
 }
 
 /// The SPIFFE id of a service account.

@@ -46,7 +46,7 @@ pub enum Rule {
     Policy,
     /// The hat exists and is not being deleted.
     HatExists,
-    /// The SPIFFE id belongs to the service account that gets the authority.
+    /// The SPIFFE id belongs to the service account that gets the authority. If it is that of an agent, its Umwelt affords the hat.
     Identity,
     /// The hat is in no cycle of `supervises`.
     SupervisorCycle,
@@ -137,10 +137,22 @@ impl Default for Rules {
 }
 
 impl Rules {
+    const UMWELTS: u32 = 1 << 31;
+
     /// These rules except one.
     #[must_use]
     pub const fn without(self, rule: Rule) -> Self {
         Self(self.0 & !(1 << rule as u32))
+    }
+
+    /// These rules, without the part of [`Rule::Identity`] that is about Umwelts.
+    #[must_use]
+    pub const fn without_umwelts(self) -> Self {
+        Self(self.0 & !Self::UMWELTS)
+    }
+
+    pub(crate) const fn has_umwelts(self) -> bool {
+        self.0 & Self::UMWELTS != 0
     }
 
     /// Whether a rule is enforced.

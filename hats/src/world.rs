@@ -10,6 +10,7 @@
 //! `work_queue`). A decision looks at nothing else.
 
 mod attribution;
+mod ceilings;
 mod effects;
 mod hat_wearers;
 pub(crate) mod id;
@@ -31,6 +32,7 @@ use imbl::{OrdMap, OrdSet, Vector};
 use jiff::Timestamp;
 
 pub use self::attribution::Stay;
+use self::ceilings::Ceilings;
 pub(crate) use self::hat_wearers::HatWearers;
 pub(crate) use self::id::{Id, Name};
 pub use self::node::{GPU_ALLOCATOR_LABEL, LeaseView, NodeView};
@@ -60,6 +62,7 @@ pub struct World {
     pub(crate) bindings: OrdMap<Id, Arc<HatBinding>>,
     pub(crate) nodes: OrdMap<Name, Arc<NodeView>>,
     pub(crate) policy: Option<Arc<HatPolicy>>,
+    pub(crate) ceilings: Ceilings,
     pub(crate) records: Records,
     pub(crate) grants: OrdMap<(Id, Scope), Arc<Grant>>,
     pub(crate) evaluator: Evaluator,
@@ -122,6 +125,7 @@ impl World {
         }
         world.work.add_everything();
         Self {
+            ceilings: self.ceilings.clone(),
             grants: self.grants.clone(),
             status_written: self.status_written.clone(),
             set_aside: self.set_aside.clone(),

@@ -11,6 +11,10 @@ configMapGenerator:
       - resource.customizations.health.society.zeta.io_HatBinding=health/hatbinding.lua
       - resource.customizations.health.society.zeta.io_ClusterNode=health/clusternode.lua
       - resource.customizations.health.society.zeta.io_Hat=health/hat.lua
+      - resource.customizations.health.society.zeta.io_Agent=health/agent.lua
+      - resource.customizations.health.society.zeta.io_Memory=health/memory.lua
+      - resource.customizations.health.society.zeta.io_Proposal=health/proposal.lua
+      - resource.customizations.health.society.zeta.io_Umwelt=health/umwelt.lua
     options:
       disableNameSuffixHash: true
       # Argo CD ignores ConfigMaps without this label.

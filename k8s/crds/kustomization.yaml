@@ -6,3 +6,8 @@ resources:
   - hatbindings.yaml
   - hatswaps.yaml
   - hatpolicies.yaml
+  - agents.yaml
+  - umwelts.yaml
+  - memories.yaml
+  - pheromones.yaml
+  - proposals.yaml

@@ -7,3 +7,4 @@ resources:
   - people.yaml
   - operator.yaml
   - enrollment.yaml
+  - society.yaml

@@ -1,4 +1,4 @@
-# Extends the default roles of Kubernetes: `view` can read machines and hats, and `edit` can also write bindings. These roles do not include
+# Extends the default roles of Kubernetes: `view` can read all kinds, and `edit` can also write bindings, signals and proposals. They lack
 # the verbs wear, assign, cosign and supervise on hats, which the admission policies require in addition (policies/bindings.yaml and others).
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -10,7 +10,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
   - apiGroups: [society.zeta.io]
-    resources: [clusternodes, hats, hatbindings, hatpolicies, hatswaps]
+    resources: [clusternodes, hats, hatbindings, hatpolicies, hatswaps, agents, umwelts, memories, pheromones, proposals]
     verbs: [get, list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -22,7 +22,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
   - apiGroups: [society.zeta.io]
-    resources: [hatbindings]
+    resources: [hatbindings, pheromones, proposals]
     verbs: [create, update, patch, delete]
 ---
 # Not bound to anybody, and not part of `admin`: an administrator of a namespace must not write ClusterNodes, which are cluster-wide.

@@ -19,7 +19,7 @@ pub enum ApiError {
     /// The connection failed, or the answer was invalid.
     #[error("the API server cannot be reached")]
     Unreachable(#[source] BoxError),
-    #[error("the API server did not answer with_timeout {0:?}")]
+    #[error("the API server did not answer within {0:?}")]
     Timeout(Duration),
     /// A watch cannot start from this list.
     #[error("the list from the API server has no resourceVersion")]

@@ -20,6 +20,8 @@ pub struct Arguments {
 pub enum Command {
     /// Run the operator until SIGTERM. If several run, one leads and the others wait. Exit status: 0 stopped, 2 error.
     Run(Box<Run>),
+    /// Run the workload controller until SIGTERM: it creates the Deployments of Agents and the claims of Memories. Exit status: 0 stopped, 2 error.
+    Workloads(Box<Workloads>),
     /// Check a configuration file and print all settings. Exit status: 0 valid, 2 invalid.
     Check {
         /// Configuration file
@@ -46,6 +48,18 @@ pub struct Run {
     /// NATS server that receives all records
     #[arg(long, env = "HATRACK_NATS_URL", value_name = "URL")]
     nats_url: Option<String>,
+}
+
+#[derive(Debug, Args)]
+pub struct Workloads {
+    /// Image with `hatrack` as its entry point, for the probes of agents
+    #[arg(long, env = "HATRACK_PROBE_IMAGE", value_name = "IMAGE")]
+    pub probe_image: String,
+    /// Kubeconfig of the service account society-system/hatrack-workloads; not needed in its pod
+    #[arg(long, env = "HATRACK_KUBECONFIG", value_name = "FILE")]
+    pub kubeconfig: Option<PathBuf>,
+    #[command(flatten)]
+    pub log: log::Options,
 }
 
 impl Run {

@@ -41,7 +41,7 @@ impl FenceStatus {
 }
 
 /// A namespace that every cluster has and that is not a system namespace.
-const NAMESPACE: &str = "default";
+pub const NAMESPACE: &str = "default";
 
 /// The messages with which the policies refuse the requests.
 const NAMES: &str = "its grants are named hatrack:hat:* and hatrack:node:*";
@@ -125,13 +125,12 @@ impl Canary {
     where
         K: DeserializeOwned + Serialize + Clone + std::fmt::Debug,
     {
-        let params = PostParams { dry_run: true, ..PostParams::default() };
         let Ok(object) = serde_json::from_value::<K>(object.clone()) else {
             return Ok(Some("the request cannot be built".to_owned()));
         };
-        match with_timeout(self.timeout, api.create(&params, &object)).await {
-            Ok(_) => Ok(Some("it was accepted".to_owned())),
-            Err(failure) if failure.message().contains(message) => Ok(None),
+        match is_refused(api, &object, message, self.timeout).await {
+            Ok(false) => Ok(Some("it was accepted".to_owned())),
+            Ok(true) => Ok(None),
             Err(failure) if failure.is_permanent() => Ok(Some(format!("it was refused for another reason: {failure}"))),
             Err(failure) => Err(failure),
         }
@@ -155,4 +154,17 @@ fn binding(name: &str) -> Value {
         "roleRef": {"apiGroup": group, "kind": "Role", "name": name},
         "subjects": [{"apiGroup": group, "kind": "Group", "name": "system:authenticated"}],
     })
+}
+
+/// Whether a policy refuses the creation of an object with this message, in a dry run. Any other refusal is an error: it proves nothing.
+pub async fn is_refused<K>(api: &Api<K>, object: &K, message: &str, timeout: Duration) -> Result<bool, ApiError>
+where
+    K: DeserializeOwned + Serialize + Clone + std::fmt::Debug,
+{
+    let params = PostParams { dry_run: true, ..PostParams::default() };
+    match with_timeout(timeout, api.create(&params, object)).await {
+        Ok(_) => Ok(false),
+        Err(failure) if failure.message().contains(message) => Ok(true),
+        Err(failure) => Err(failure),
+    }
 }

@@ -22,6 +22,9 @@
 //! | [`revocation`] | while leading | `spec.revoked` of ClusterNodes | removal of access |
 //! | [`node_labels`] | while leading | `status.hats` of ClusterNodes | labels of Kubernetes' Nodes |
 //! | [`readiness`] | while leading | the cache, the time | the conditions `Ready` and `IdentityConflict` |
+//! | [`society`] | while leading | Umwelts, signals, proposals, the time | their statuses; deletions |
+//!
+//! [`workloads`] is a process of its own, with other permissions.
 //!
 //! **No decision before every kind was listed.** An unknown hat would look like a deleted one.
 //!
@@ -48,6 +51,8 @@ mod operator;
 mod readiness;
 mod revocation;
 mod serve;
+mod society;
+mod workloads;
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -61,6 +66,7 @@ use crate::config::{Config, ConfigError};
 fn main() -> ExitCode {
     let result = match Arguments::parse().command {
         Command::Run(run) => start(*run),
+        Command::Workloads(options) => workloads::run(*options),
         Command::Check { file } => check(&file),
     };
     program::exit_code(result, |error| error.downcast_ref::<ConfigError>().map(ConfigError::hint))

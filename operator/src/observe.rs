@@ -13,6 +13,7 @@
 //! requested, the API server was restored from a backup. The cache is then discarded and everything is listed again ([`Cache::restores`]).
 
 mod cache;
+mod ceilings;
 mod grants;
 mod kinds;
 mod list_watch;
@@ -21,15 +22,16 @@ mod reflector;
 use std::fmt::Debug;
 
 use hatrack_api::cluster_node::NodeLease;
-use hatrack_api::{ClusterNode, Hat, HatBinding, HatPolicy, HatSwap, SYSTEM_NAMESPACE};
+use hatrack_api::{ClusterNode, Hat, HatBinding, HatPolicy, HatSwap, SYSTEM_NAMESPACE, Umwelt};
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, Role, RoleBinding};
 use kube::{Api, Client};
 use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
 
 pub use self::cache::{Cache, ClusterState, next_scan};
+use self::ceilings::AgentUmwelt;
 pub use self::grants::{GrantPart, Known};
-pub use self::kinds::{Cached, Writable};
+pub use self::kinds::{Cached, Writable, version};
 pub use self::list_watch::list_and_watch;
 use self::reflector::{Outage, Reflector};
 use crate::config::Config;
@@ -43,6 +45,8 @@ pub fn start(tasks: &mut JoinSet<()>, config: &Config, client: &Client, cache: &
     reflectors.start::<HatSwap>(Api::namespaced(client.clone(), SYSTEM_NAMESPACE));
     reflectors.start::<ClusterNode>(Api::all(client.clone()));
     reflectors.start::<NodeLease>(Api::namespaced(client.clone(), SYSTEM_NAMESPACE));
+    reflectors.start::<AgentUmwelt>(Api::all(client.clone()));
+    reflectors.start::<Umwelt>(Api::all(client.clone()));
     // Roles are not selected by the operator's label: a grant that lost its label would look deleted.
     reflectors.start::<Role>(Api::all(client.clone()));
     reflectors.start::<RoleBinding>(Api::all(client.clone()));

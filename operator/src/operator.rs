@@ -23,7 +23,7 @@ use crate::leader::{Elector, LeaseRelease};
 use crate::metrics::Metrics;
 use crate::observe::{self, Cache};
 use crate::serve::Status;
-use crate::{enroll, node_labels, readiness, revocation};
+use crate::{enroll, node_labels, readiness, revocation, society};
 
 /// Threads for requests, watches and HTTP. Decisions run on a thread of their own.
 const THREADS: usize = 2;
@@ -116,20 +116,22 @@ fn start_leading(tasks: &mut JoinSet<()>, context: &Context) -> anyhow::Result<(
     tasks.spawn(enroll::Approver::new(context).run());
     tasks.spawn(revocation::Revoker::new(context).run());
     tasks.spawn(readiness::ConditionWriter::new(context).run());
+    society::start(tasks, context);
     Ok(())
 }
 
-struct Signals {
+/// The signals that stop the process.
+pub struct Signals {
     terminate: Signal,
     interrupt: Signal,
 }
 
 impl Signals {
-    fn new() -> std::io::Result<Self> {
+    pub fn new() -> std::io::Result<Self> {
         Ok(Self { terminate: signal(SignalKind::terminate())?, interrupt: signal(SignalKind::interrupt())? })
     }
 
-    async fn stop(&mut self) {
+    pub async fn stop(&mut self) {
         tokio::select! {
             _ = self.terminate.recv() => {}
             _ = self.interrupt.recv() => {}

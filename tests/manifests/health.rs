@@ -1,10 +1,11 @@
-//! The health checks, run as Argo CD runs them: Lua 5.1 with the base and table libraries alone, the object as `obj`.
+//! The health checks, run as Argo CD runs them: Lua 5.1 with the base and table libraries and the clock, the object as `obj`.
 
 use std::collections::BTreeSet;
 
 use hatrack_api::hat_binding::Phase;
 use hatrack_hats::lifecycle;
 use hatrack_hats::throttles::Rule;
+use k8s_openapi::jiff::Timestamp;
 use mlua::{Lua, LuaOptions, LuaSerdeExt, StdLib};
 use serde_json::{Value, json};
 
@@ -13,7 +14,8 @@ use crate::k8s;
 /// What Argo CD shows: status and message.
 fn health(check: &str, object: &Value) -> (String, String) {
     let text = std::fs::read_to_string(k8s("apps/health").join(format!("{check}.lua"))).unwrap();
-    let lua = Lua::new_with(StdLib::TABLE, LuaOptions::default()).unwrap();
+    let lua = Lua::new_with(StdLib::TABLE | StdLib::OS | StdLib::PACKAGE, LuaOptions::default()).unwrap();
+    lua.load("package.loaded.os = {time = os.time, date = os.date}; os = nil").exec().unwrap();
     // Absent fields are absent in Argo CD's tables too, and never a null.
     lua.globals().set("obj", lua.to_value(object).unwrap()).unwrap();
     let shown: Value = lua.from_value(lua.load(text).set_name(check).eval().unwrap()).unwrap();
@@ -144,4 +146,51 @@ fn a_hat_is_as_sound_as_its_place_in_the_graph() {
         "no operator has checked the hat yet",
     );
     shows("hat", &json!({"metadata": {}, "spec": {}}), "Progressing", "no operator has checked the hat yet");
+}
+
+#[test]
+fn an_agent_is_healthy_while_it_runs_and_thinks() {
+    let ago = |hours: i64| Timestamp::from_second(Timestamp::now().as_second() - 3600 * hours).unwrap().to_string();
+    let report = |state: &str, hours| json!({"health": {"state": state, "checkedAt": ago(hours), "periodSeconds": 3600, "message": "why"}});
+    let workload = |state: &str, generation: i64| json!({"workload": {"state": state, "message": "why", "observedGeneration": generation}});
+    let (elsewhere, started) = (json!({}), json!({"template": {}}));
+    for (spec, status, shown) in [
+        (&elsewhere, json!({}), "Healthy"),
+        (&elsewhere, report("Ok", 1), "Healthy"),
+        (&elsewhere, report("Slow", 1), "Healthy"),
+        (&elsewhere, report("Unresponsive", 1), "Degraded"),
+        (&elsewhere, report("Ok", 3), "Degraded"),
+        (&elsewhere, report("Ok", -1), "Degraded"),
+        (&json!({"probe": {"periodSeconds": 3600}}), json!({}), "Progressing"),
+        (&json!({"probe": {"periodSeconds": 60}}), json!({}), "Degraded"),
+        (&started, json!({}), "Progressing"),
+        (&started, workload("Running", 1), "Progressing"),
+        (&started, workload("Running", 2), "Healthy"),
+        (&started, workload("Stopped", 2), "Suspended"),
+        (&started, workload("Failed", 2), "Degraded"),
+    ] {
+        let agent = json!({"metadata": {"generation": 2, "creationTimestamp": ago(1)}, "spec": spec, "status": status});
+        assert_eq!(health("agent", &agent).0, shown, "{agent}");
+    }
+}
+
+#[test]
+fn umwelts_memories_and_proposals_show_their_current_status() {
+    for (check, status, shown) in [
+        ("umwelt", json!({"agents": 1, "unmatched": []}), "Healthy"),
+        ("umwelt", json!({"agents": 1, "unmatched": ["observr"]}), "Degraded"),
+        ("memory", json!({"phase": "Owned"}), "Healthy"),
+        ("memory", json!({"phase": "Owned", "problem": "quota"}), "Degraded"),
+        ("memory", json!({"phase": "Composting"}), "Suspended"),
+        ("proposal", json!({"phase": "Pending", "message": ""}), "Suspended"),
+        ("proposal", json!({"phase": "Approved", "message": ""}), "Progressing"),
+        ("proposal", json!({"phase": "Applied", "message": ""}), "Healthy"),
+        ("proposal", json!({"phase": "Expired", "message": ""}), "Degraded"),
+        ("proposal", json!({"phase": "Strange", "message": ""}), "Unknown"),
+    ] {
+        let mut object = json!({"metadata": {"generation": 2}, "spec": {"owner": "a"}, "status": status});
+        assert_eq!(health(check, &object).0, "Progressing", "{object}");
+        object["status"]["observedGeneration"] = json!(2);
+        assert_eq!(health(check, &object).0, shown, "{object}");
+    }
 }

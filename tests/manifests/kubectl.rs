@@ -121,7 +121,7 @@ fn plain(value: Value) -> Value {
 /// What the other tests install is what people install.
 #[tokio::test]
 async fn the_test_bed_applies_what_kubectl_applies() {
-    for folder in ["", "operator"] {
+    for folder in ["", "operator", "workloads"] {
         let ours = hatrack_testbed::manifests(&k8s(folder)).unwrap();
         let theirs = built(&k8s(folder)).await;
         let names = |objects: &[DynamicObject]| objects.iter().map(named).collect::<Vec<_>>();
@@ -147,7 +147,7 @@ async fn the_health_checks_leave_the_rest_of_argo_cds_configuration() {
     assert_eq!(said.out.trim(), "configmap/argocd-cm serverside-applied");
     let data = maps.get("argocd-cm").await.unwrap().data.unwrap();
     assert_eq!(data["url"], "https://argocd.example.org");
-    let checks = ["HatBinding", "ClusterNode", "Hat"]
+    let checks = ["HatBinding", "ClusterNode", "Hat", "Agent", "Memory", "Proposal", "Umwelt"]
         .map(|kind| format!("resource.customizations.health.society.zeta.io_{kind}"));
     for check in checks {
         assert!(data[&check].contains("return health(\"Healthy\""), "{check}");

@@ -59,3 +59,22 @@ fn two_run_under_the_name_that_the_policies_know() {
     }
     assert_eq!(account().metadata.name, pod.service_account_name);
 }
+
+/// The flake tags its images with the version of the workspace.
+#[test]
+fn manifests_name_the_images_of_this_version() {
+    for file in [
+        "operator/deployment.yaml",
+        "workloads/deployment.yaml",
+        "workloads/examples/scripted/agent.yaml",
+        "workloads/examples/scripted/applier.yaml",
+    ] {
+        let text = std::fs::read_to_string(k8s(file)).unwrap();
+        let tags: Vec<_> = text
+            .lines()
+            .filter(|line| line.contains("ghcr.io/hatrack/"))
+            .filter_map(|line| line.rsplit(':').next())
+            .collect();
+        assert!(!tags.is_empty() && tags.iter().all(|tag| *tag == env!("CARGO_PKG_VERSION")), "{file}: {tags:?}");
+    }
+}

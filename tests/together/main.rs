@@ -1,6 +1,7 @@
 //! Agent, operator and the people who type `hatrack`, together in one cluster, each with the rights that it has as installed and no others.
 //!
 //! * `people`: who asks, wears, vouches, judges and looks is told what happens.
+//! * `society`: AI agents run, remember, signal and propose.
 //! * `faults`: the servers of the control plane die, are away and come back with what they once held. After each fault the object is
 //!   true again, and nothing that a person wrote is lost that the API server still has.
 
@@ -15,3 +16,10 @@ mod faults {
 mod people;
 mod person;
 mod programs;
+#[allow(clippy::needless_pass_by_value, reason = "JSON is written in place")]
+mod society {
+    mod lab;
+    mod proposals;
+    mod upgrade;
+    mod workloads;
+}

@@ -29,7 +29,8 @@ pub struct Try {
 
 /// Watch the cluster in the terminal.
 ///
-/// Shows nodes, devices, requests for hats with the reason why they wait, and events. Needs only the keyboard, and changes nothing: the
+/// Shows nodes, devices, requests for hats with the reason why they wait, and events; on a second screen, AI agents,
+/// proposals and signals. Needs only the keyboard, and changes nothing: the
 /// details of a row show the commands to type. While the API server is away, it shows the last known state with its age. Without a
 /// terminal, with `--plain` and with TERM=dumb, it prints a summary, then a line for each change.
 #[derive(Debug, Args)]

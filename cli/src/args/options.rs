@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use hatrack_discover::host::hardware_id::Given;
 
-use super::values::seconds;
+use super::values::{object_name, seconds};
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Machine")]
@@ -39,6 +39,17 @@ pub struct ClusterOptions {
     /// Context of the kubeconfig
     #[arg(long, value_name = "NAME", conflicts_with = "cluster")]
     pub context: Option<String>,
+}
+
+#[derive(Debug, Args)]
+pub struct NamespaceOptions {
+    /// Look only in this namespace [default: all, or that of the kubeconfig if you may not read all]
+    #[arg(short, long, value_name = "NAME", value_parser = object_name)]
+    pub namespace: Option<String>,
+
+    /// Look in all namespaces, even if -n is given
+    #[arg(short = 'A', long)]
+    pub all_namespaces: bool,
 }
 
 #[derive(Debug, Clone, Copy, Args)]

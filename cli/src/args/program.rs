@@ -42,7 +42,7 @@ pub struct Init {
 /// Serve the cluster to AI agents by the Model Context Protocol, on stdin and stdout.
 ///
 /// The agent sees what the user of the kubeconfig may see, and asks for hats as this user. It has three tools that read: `look`, `why` and
-/// `whoami`. No tool co-signs or judges a request.
+/// `whoami`. No tool co-signs, judges or approves anything.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -52,7 +52,7 @@ Examples:
 In a configuration file of an agent:
   {\"mcpServers\": {\"hatrack\": {\"command\": \"hatrack\", \"args\": [\"mcp\"]}}}")]
 pub struct Mcp {
-    /// Also offer the tools `wear` and `release`, which ask for hats and take them off
+    /// Also offer the tools that write: `wear`, `release`, `signal` and `propose`
     #[arg(long)]
     pub write: bool,
 

@@ -10,6 +10,7 @@ use hatrack_api::{GROUP, HatBinding};
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use kube::Resource as _;
+use reqwest::Url;
 
 /// The name of a node.
 pub fn node_name(text: &str) -> Result<String, String> {
@@ -112,6 +113,39 @@ pub fn binding_name(text: &str) -> Result<String, String> {
     object_name(name.unwrap_or(text))
 }
 
+/// The name of a proposal, alone or as `-o name` prints it.
+pub fn proposal_name(text: &str) -> Result<String, String> {
+    object_name(text.strip_prefix(&format!("proposal.{GROUP}/")).unwrap_or(text))
+}
+
+/// The type of a signal.
+pub fn signal_type(text: &str) -> Result<String, String> {
+    let is_word = text.starts_with(|c: char| c.is_ascii_uppercase())
+        && text.chars().all(|c| matches!(c, 'A'..='Z' | '0'..='9' | '_'));
+    (is_word && text.len() <= 32)
+        .then(|| text.to_owned())
+        .ok_or_else(|| "must be a word of at most 32 capitals, such as `WARNING`".to_owned())
+}
+
+/// The intensity of a signal that has not faded.
+pub fn intensity(text: &str) -> Result<f64, String> {
+    text.parse()
+        .ok()
+        .filter(|number| (0.01..=1.0).contains(number))
+        .ok_or_else(|| "must be between 0.01 and 1".to_owned())
+}
+
+/// The base address of an HTTP API.
+pub fn api_address(text: &str) -> Result<Url, String> {
+    let url = Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
+    let url = url.ok_or("must be an address such as `http://127.0.0.1:8000/v1`")?;
+    if url.username().is_empty() && url.password().is_none() {
+        Ok(url)
+    } else {
+        Err("must have no user name or password: use `--key-file`".to_owned())
+    }
+}
+
 /// A service account: `NAMESPACE/NAME`.
 pub fn service_account(text: &str) -> Result<ServiceAccountRef, String> {
     let (namespace, name) = text.split_once('/').ok_or("must be NAMESPACE/NAME")?;
@@ -136,6 +170,18 @@ pub fn time(text: &str) -> Result<Timestamp, String> {
 pub fn duration(text: &str) -> Result<Duration, String> {
     let span = text.parse::<jiff::SignedDuration>().ok().and_then(|span| Duration::try_from(span).ok());
     span.filter(|span| !span.is_zero()).ok_or_else(|| "must be a duration such as `90s`, `10m` or `8h`".to_owned())
+}
+
+/// A duration within limits.
+pub fn duration_between(min: &'static str, max: &'static str) -> impl TypedValueParser<Value = Duration> {
+    move |text: &str| {
+        let span = duration(text)?;
+        if (duration(min)?..=duration(max)?).contains(&span) {
+            Ok(span)
+        } else {
+            Err(format!("must be between {min} and {max}"))
+        }
+    }
 }
 
 /// A time in the future, or the duration until then.

@@ -91,7 +91,7 @@ impl Copies {
             swaps,
             policies,
             nodes,
-            is_folder: false,
+            ..Snapshot::default()
         }))
     }
 

@@ -13,7 +13,8 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use hatrack_api::{ClusterNode, Hat, HatBinding, HatPolicy, HatSwap};
+use hatrack_api::{Agent, ClusterNode, Hat, HatBinding, HatPolicy, HatSwap, Pheromone, Umwelt};
+use hatrack_society::signals::Decay;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
@@ -71,6 +72,8 @@ impl Folder {
             self.folders::<HatBinding>(),
             self.folders::<HatPolicy>(),
             self.folders::<HatSwap>(),
+            self.folders::<Agent>(),
+            self.folders::<Umwelt>(),
         ]
         .concat()
     }
@@ -106,7 +109,10 @@ impl Folder {
             swaps: self.list()?,
             policies: self.list()?,
             nodes: self.list()?,
+            agents: self.list()?,
+            umwelts: self.list()?,
             is_folder: true,
+            lacks_umwelts: false,
         })
     }
 
@@ -167,6 +173,17 @@ impl Folder {
             return Err(Error::Refused { noun: HatBinding::NOUN, name: binding.name_any(), source });
         }
         writer.put(None, binding)
+    }
+
+    /// Creates a signal with a name that begins with its current one, and deletes those that have faded.
+    pub fn emit(&self, namespace: &str, mut signal: Pheromone) -> Result<Pheromone, Error> {
+        let writer = self.lock()?;
+        for faded in self.list()?.iter().filter(|old| Decay::of(old).has_faded(Timestamp::now())) {
+            writer.remove(faded)?;
+        }
+        signal.metadata.name = Some(format!("{}{:.12}", signal.name_any(), Uuid::new_v4().simple().to_string()));
+        signal.metadata.namespace = Some(namespace.to_owned());
+        writer.put(None, signal)
     }
 
     /// Deletes a binding, but not a newer one of the same name.

@@ -3,7 +3,8 @@
 use std::fmt::Debug;
 use std::sync::OnceLock;
 
-use hatrack_api::{ClusterNode, Hat, HatBinding, HatPolicy, HatSwap};
+use hatrack_api::{Agent, ClusterNode, Hat, HatBinding, HatPolicy, HatSwap, Pheromone, Proposal, Umwelt};
+use k8s_openapi::NamespaceResourceScope;
 use kube::core::object::HasSpec;
 use kube::{CustomResourceExt, Resource, ResourceExt};
 use serde::Serialize;
@@ -30,6 +31,8 @@ pub trait Kind:
     const GET: &'static str;
     /// The action of listing objects, for error messages.
     const LIST: &'static str;
+    /// The action of creating an object, for error messages.
+    const CREATE: &'static str;
     const IS_NAMESPACED: bool;
 
     /// The schema, which is compiled on first use.
@@ -44,12 +47,18 @@ pub trait Kind:
     }
 }
 
+/// A kind whose objects are in namespaces.
+pub trait Namespaced: Kind<Scope = NamespaceResourceScope> {}
+
+impl<K: Kind<Scope = NamespaceResourceScope>> Namespaced for K {}
+
 macro_rules! kinds {
     ($($kind:ty: $noun:literal, $nouns:literal, $namespaced:literal;)*) => {$(
         impl Kind for $kind {
             const NOUN: &'static str = $noun;
             const GET: &'static str = concat!("get the ", $noun);
             const LIST: &'static str = concat!("list ", $nouns);
+            const CREATE: &'static str = concat!("create the ", $noun);
             const IS_NAMESPACED: bool = $namespaced;
 
             fn schema() -> Result<&'static Schema, serde_json::Error> {
@@ -70,6 +79,10 @@ kinds! {
     HatBinding: "binding", "bindings", true;
     HatPolicy: "policy", "policies", false;
     HatSwap: "record", "records", true;
+    Agent: "agent", "agents", true;
+    Umwelt: "Umwelt", "Umwelts", true;
+    Pheromone: "signal", "signals", true;
+    Proposal: "proposal", "proposals", true;
 }
 
 #[cfg(test)]
@@ -88,5 +101,9 @@ mod tests {
         check_scope::<HatBinding>();
         check_scope::<HatPolicy>();
         check_scope::<HatSwap>();
+        check_scope::<Agent>();
+        check_scope::<Umwelt>();
+        check_scope::<Pheromone>();
+        check_scope::<Proposal>();
     }
 }

@@ -1,6 +1,8 @@
 //! A cluster in Kubernetes.
 
 mod node_change;
+mod society;
+mod targets;
 mod tokens;
 
 use std::fmt::Debug;
@@ -20,7 +22,7 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use super::copies::Copies;
-use super::kind::Kind;
+use super::kind::{Kind, Namespaced};
 use super::request::HatRequest;
 use super::snapshot::Snapshot;
 use crate::hints::MANIFESTS;
@@ -157,8 +159,13 @@ impl Error {
     }
 
     /// Whether the user has no permission for the request.
-    fn is_forbidden(&self) -> bool {
+    pub fn is_forbidden(&self) -> bool {
         matches!(self, Self::Refused { source, .. } if source.code == FORBIDDEN && !source.by_policy)
+    }
+
+    /// Whether the object, or its resource type, does not exist.
+    pub fn is_not_found(&self) -> bool {
+        matches!(self, Self::Refused { source, .. } if source.code == NOT_FOUND)
     }
 
     /// Whether the object has changed since it was read.
@@ -215,6 +222,15 @@ impl Answer {
         }
         if self.message.contains("has no SPIFFE id") {
             return Some("ask an administrator to add the user to spec.identities of HatPolicy default".to_owned());
+        }
+        if self.message.contains("requires the verb propose") {
+            return Some("wear a hat with this verb, or propose without auto-merge and wait for a review".to_owned());
+        }
+        if self.message.contains("exceeded quota") {
+            return Some("run `kubectl describe resourcequota` to see the limits of the namespace".to_owned());
+        }
+        if self.message.contains("cannot be a target") {
+            return Some("ask somebody who has the permission to make this change directly".to_owned());
         }
         // Tokens are the only Secrets that hatrack uses.
         if self.code == FORBIDDEN && self.message.contains("resource \"secrets\"") {
@@ -287,7 +303,7 @@ impl Kubernetes {
     }
 
     fn bindings_api(&self, namespace: Option<&str>) -> Api<HatBinding> {
-        bindings(&self.client, namespace)
+        within(&self.client, namespace)
     }
 
     pub fn watch_api<K: Kind>(&self) -> Api<K> {
@@ -301,10 +317,6 @@ impl Kubernetes {
     /// Asks for the version of the API server, which everybody may do.
     pub async fn ping(&self) -> Result<(), Error> {
         self.client.apiserver_version().await.map(drop).map_err(failed("reach the API server"))
-    }
-
-    pub fn watch_bindings_api(&self, namespace: Option<&str>) -> Api<HatBinding> {
-        bindings(&self.watch_client, namespace)
     }
 
     /// All objects of a kind, sorted by name.
@@ -333,7 +345,7 @@ impl Kubernetes {
         let swaps = async { self.keep(list(&records).await) };
         let (hats, bindings, swaps, policies, nodes) =
             tokio::try_join!(self.list(), self.list(), swaps, self.list(), self.list())?;
-        Ok(Snapshot { hats, bindings, swaps, policies, nodes, is_folder: false })
+        Ok(Snapshot { hats, bindings, swaps, policies, nodes, ..Snapshot::default() })
     }
 
     /// The name of the user that the API server has authenticated.
@@ -447,7 +459,7 @@ async fn config(context: Option<&str>) -> Result<(Config, String), Error> {
     }
 }
 
-fn bindings(client: &Client, namespace: Option<&str>) -> Api<HatBinding> {
+fn within<K: Namespaced>(client: &Client, namespace: Option<&str>) -> Api<K> {
     match namespace {
         Some(namespace) => Api::namespaced(client.clone(), namespace),
         None => Api::all(client.clone()),

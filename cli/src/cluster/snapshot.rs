@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use hatrack_api::cluster_node::{WornHat, WornState, condition};
-use hatrack_api::{ClusterNode, Hat, HatBinding, HatPolicy, HatPolicySpec, HatSwap};
+use hatrack_api::{Agent, ClusterNode, Hat, HatBinding, HatPolicy, HatPolicySpec, HatSwap, Umwelt};
 use hatrack_hats::{Action, Moment, World};
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, MicroTime, ObjectMeta, Time};
@@ -15,6 +15,10 @@ use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 
 use super::kind::Kind;
+
+/// The caveat of a prediction from a snapshot that lacks the Umwelts.
+pub const WITHOUT_UMWELTS: &str =
+    "you may not list Agents and Umwelts: an Umwelt may hold a request that would proceed otherwise";
 
 /// Offset of the steady clock, so that it can represent times before now.
 const EPOCH: Duration = Duration::from_hours(24 * 365);
@@ -27,8 +31,13 @@ pub struct Snapshot {
     /// The policy `default`, if it exists.
     pub policies: Vec<HatPolicy>,
     pub nodes: Vec<ClusterNode>,
+    /// In Kubernetes, only commands that predict decisions read these two.
+    pub agents: Vec<Agent>,
+    pub umwelts: Vec<Umwelt>,
     /// Whether the cluster is a folder.
     pub is_folder: bool,
+    /// Whether the user may not list Agents and Umwelts.
+    pub lacks_umwelts: bool,
 }
 
 /// The current time on the clocks of a `World`.
@@ -45,6 +54,12 @@ impl Snapshot {
         }
         for policy in &self.policies {
             world.observe_policy(policy.clone());
+        }
+        for agent in &self.agents {
+            world.observe_agent(&agent.key(), agent.spec.umwelt.as_deref());
+        }
+        for umwelt in &self.umwelts {
+            world.observe_umwelt(&umwelt.key(), Some(umwelt.spec.affordances.clone()));
         }
         for swap in &self.swaps {
             world.observe_swap(swap.clone());

@@ -5,17 +5,72 @@ use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kube::core::{ListMeta, ObjectList, TypeMeta};
 use serde::Serialize;
+use serde_json::{Value, json};
 
-use crate::args::{Format, OutputOptions};
-use crate::cluster::Cluster;
-use crate::cluster::kind::Kind;
-use crate::errors;
+use crate::args::{Format, NamespaceOptions, OutputOptions};
+use crate::cluster::kind::{Kind, Namespaced};
+use crate::cluster::{Cluster, kubernetes};
+use crate::errors::{self, CommandError};
 use crate::exit::Exit;
 use crate::output::{Printer, lines, structured};
 use crate::reading::NotLive;
 use crate::view::age;
 use crate::view::last_known::LastKnown;
 use crate::view::table::Table;
+
+/// The objects in the selected namespaces, and the namespace if it is only one. An agent can usually read only its own.
+pub async fn readable<'a, K: Namespaced>(
+    cluster: &'a Cluster,
+    options: &'a NamespaceOptions,
+    printer: &Printer,
+) -> anyhow::Result<(Vec<K>, Option<&'a str>)> {
+    let selected = options.namespace.as_deref().filter(|_| !options.all_namespaces);
+    let is_default = selected.is_none() && !options.all_namespaces;
+    match cluster.list_in(selected).await {
+        Err(error) if is_default && error.downcast_ref().is_some_and(kubernetes::Error::is_forbidden) => {
+            let own = cluster.namespace();
+            let found = cluster.list_in(Some(own)).await?;
+            printer.note(&format!("you may not {} in all namespaces: looking in `{own}`", K::LIST));
+            Ok((found, Some(own)))
+        }
+        found => Ok((found?, selected)),
+    }
+}
+
+/// The only one of these objects that has a name.
+pub async fn one<K: Namespaced>(
+    cluster: &Cluster,
+    options: &NamespaceOptions,
+    name: &str,
+    printer: &Printer,
+) -> anyhow::Result<K> {
+    let (mut found, _) = readable::<K>(cluster, options, printer).await?;
+    found.retain(|object| object.name_any() == name);
+    if found.len() > 1 {
+        let keys: Vec<_> = found.iter().map(Kind::key).collect();
+        let message = format!("more than one {} has this name: {}", K::NOUN, keys.join(", "));
+        return Err(CommandError::failed(message).with_hint("use `-n NAMESPACE` to select one").into());
+    }
+    Ok(found.pop().ok_or_else(|| cluster.not_found::<K>(name))?)
+}
+
+/// As [`print()`]. In JSON and YAML, each object gets a field that readers compute.
+pub fn print_with<K: Kind>(
+    objects: &[K],
+    computed: impl Fn(&K) -> (&'static str, Value),
+    output: &OutputOptions,
+    printer: &Printer,
+    table: impl FnOnce(bool) -> Table,
+) -> anyhow::Result<()> {
+    if !matches!(output.output, Format::Json | Format::Yaml) {
+        return print(objects, output, printer, table);
+    }
+    let mut data = json!(list(objects));
+    for (index, (field, value)) in objects.iter().map(computed).enumerate() {
+        data["items"][index][field] = value;
+    }
+    printer.structured(output.output, &data).map(drop)
+}
 
 /// Prints objects as a Kubernetes `List`, as names, or as the table that `table(wide)` returns.
 pub fn print<K: Kind>(

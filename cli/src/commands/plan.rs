@@ -22,7 +22,10 @@ const SCHEMA: &str = "hatrack.plan/v1";
 
 pub async fn run(options: &Plan, printer: &Printer) -> anyhow::Result<Exit> {
     let cluster = Cluster::open(&options.cluster).await?;
-    let snapshot = cluster.snapshot().await?;
+    let snapshot = cluster.snapshot_with_umwelts().await?;
+    if snapshot.lacks_umwelts {
+        printer.note(snapshot::WITHOUT_UMWELTS);
+    }
     let now = snapshot::now();
     let horizon = Horizon { until: options.until, transitions: options.next };
     let ahead = forecast(&snapshot, now, horizon, |_| false);

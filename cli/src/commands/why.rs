@@ -6,7 +6,7 @@ use hatrack_api::hat_binding::{Cosignature, Phase, condition};
 use hatrack_api::hat_policy::NAME;
 use hatrack_api::{HatBinding, HatPolicy, HatSwap};
 use hatrack_hats::throttles::{Held, Rule};
-use hatrack_hats::{Moment, World, obstacles, placement};
+use hatrack_hats::{Moment, World, obstacles, placement, umwelts};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
@@ -39,7 +39,7 @@ const MAX_TRANSITIONS: usize = 500;
 pub async fn run(options: &Why, printer: &Printer) -> anyhow::Result<Exit> {
     let cluster = Cluster::open(&options.cluster).await?;
     let namespace = options.binding.namespace.as_deref().unwrap_or_else(|| cluster.namespace()).to_owned();
-    let snapshot = cluster.snapshot().await?;
+    let snapshot = cluster.snapshot_with_umwelts().await?;
     let name = &options.binding.name;
     let is_selected = |binding: &&HatBinding| {
         binding.name_any() == *name && (options.all_namespaces || binding.namespace().as_deref() == Some(&namespace))
@@ -65,7 +65,7 @@ pub async fn run(options: &Why, printer: &Printer) -> anyhow::Result<Exit> {
 
 /// The answer for a binding, as in the JSON output.
 pub async fn answer(cluster: &Cluster, namespace: &str, name: &str) -> anyhow::Result<Value> {
-    let snapshot = cluster.snapshot().await?;
+    let snapshot = cluster.snapshot_with_umwelts().await?;
     let is_selected =
         |binding: &&HatBinding| binding.name_any() == name && binding.namespace().as_deref() == Some(namespace);
     let binding = snapshot.bindings.iter().find(is_selected);
@@ -147,6 +147,9 @@ impl Answer {
             changes.push("see the operator's log: the API server may have rejected a write".to_owned());
         } else if waits {
             changes.push(effect_of_waiting(snapshot, &uid, now));
+        }
+        if waits && snapshot.lacks_umwelts {
+            changes.push(snapshot::WITHOUT_UMWELTS.to_owned());
         }
         let obstacles: Vec<Obstacle> = held.into_iter().map(Obstacle::of).collect();
         Self {
@@ -271,6 +274,9 @@ impl Advisor<'_> {
         match held.rule {
             Rule::Policy => create_first_hats(*folder),
             Rule::HatExists => format!("create the hat {hat}; run `hatrack hats{option}` to list the existing hats"),
+            Rule::Identity if umwelts::held(self.world, binding).as_ref() == Some(held) => {
+                format!("an administrator of the namespace adds {hat} to spec.affordances of that Umwelt")
+            }
             Rule::Identity | Rule::Succession => {
                 format!("run `hatrack release {name}{option}`, then request the hat again")
             }

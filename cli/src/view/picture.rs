@@ -5,11 +5,11 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 
-use hatrack_api::{ClusterNode, Hat, HatBinding, HatPolicy, HatSwap};
+use hatrack_api::{Agent, ClusterNode, Hat, HatBinding, HatPolicy, HatSwap, Pheromone, Proposal, Umwelt};
 use k8s_openapi::jiff::Timestamp;
 
 use super::last_known::LastKnown;
-use super::{bindings, changes, transitions};
+use super::{bindings, changes, proposals, transitions};
 use crate::cluster::copies::Copies;
 use crate::cluster::kind::Kind;
 use crate::cluster::snapshot::Snapshot;
@@ -29,6 +29,14 @@ pub enum Source {
     Old(Timestamp),
     /// The user may not list them.
     Refused,
+    /// The cluster has no such resource type.
+    NotServed,
+}
+
+impl Source {
+    pub const fn has_list(&self) -> bool {
+        matches!(self, Self::Live | Self::Old(_))
+    }
 }
 
 /// The objects of a kind, sorted by key.
@@ -36,6 +44,8 @@ pub enum Source {
 pub struct Objects<K> {
     pub(super) all: Vec<K>,
     pub(super) source: Source,
+    /// The only namespace in which the user may list them.
+    pub(super) only: Option<String>,
     /// Whether the list has been live since the start.
     was_live: bool,
     /// Whether the list has changed since it was last saved.
@@ -44,7 +54,7 @@ pub struct Objects<K> {
 
 impl<K> Default for Objects<K> {
     fn default() -> Self {
-        Self { all: Vec::new(), source: Source::Awaited, was_live: false, is_unsaved: false }
+        Self { all: Vec::new(), source: Source::Awaited, only: None, was_live: false, is_unsaved: false }
     }
 }
 
@@ -53,7 +63,7 @@ impl<K> Default for Objects<K> {
 pub struct Event {
     pub at: Timestamp,
     /// The noun of the kind.
-    kind: &'static str,
+    pub(super) kind: &'static str,
     /// The key of the object.
     pub about: String,
     pub text: String,
@@ -70,6 +80,11 @@ pub struct Picture {
     pub(super) bindings: Objects<HatBinding>,
     pub(super) policies: Objects<HatPolicy>,
     pub(super) records: Objects<HatSwap>,
+    /// These four are optional. They are not saved, and do not count for how current the picture is.
+    pub(super) agents: Objects<Agent>,
+    pub(super) umwelts: Objects<Umwelt>,
+    pub(super) signals: Objects<Pheromone>,
+    pub(super) proposals: Objects<Proposal>,
     /// Changes since the start that have no record, the latest first.
     events: VecDeque<Event>,
     /// Why the last request failed. Empty while the cluster answers.
@@ -111,6 +126,34 @@ impl Pictured for HatBinding {
     }
 }
 
+impl Pictured for Agent {
+    fn objects(picture: &mut Picture) -> &mut Objects<Self> {
+        &mut picture.agents
+    }
+
+    fn describe(old: Option<&Self>, new: Option<&Self>) -> String {
+        let state = |agent: Option<&Self>| Some(agent?.status.as_ref()?.health.as_ref()?.state);
+        match state(new) {
+            _ if old.is_none() => "new agent".to_owned(),
+            _ if new.is_none() => "the agent was deleted".to_owned(),
+            Some(reported) if state(old) != Some(reported) => format!("the agent reports {reported}"),
+            _ => String::new(),
+        }
+    }
+}
+
+impl Pictured for Proposal {
+    fn objects(picture: &mut Picture) -> &mut Objects<Self> {
+        &mut picture.proposals
+    }
+
+    fn describe(old: Option<&Self>, new: Option<&Self>) -> String {
+        let phase = |proposal: Option<&Self>| Some(proposal?.status.as_ref()?.phase);
+        let text = |new| format!("{} is {}: {}", proposals::change(new), proposals::phase(new), proposals::why(new));
+        new.filter(|_| phase(old) != phase(new)).map(text).unwrap_or_default()
+    }
+}
+
 macro_rules! pictured {
     ($($kind:ty: $field:ident;)*) => {$(
         impl Pictured for $kind {
@@ -125,6 +168,8 @@ pictured! {
     Hat: hats;
     HatPolicy: policies;
     HatSwap: records;
+    Umwelt: umwelts;
+    Pheromone: signals;
 }
 
 impl Picture {
@@ -196,6 +241,16 @@ impl Picture {
         self.trouble = format!("{error:#}");
     }
 
+    /// The cluster has no resource type for a kind.
+    pub fn lack<K: Pictured>(&mut self) {
+        *K::objects(self) = Objects { source: Source::NotServed, ..Objects::default() };
+    }
+
+    /// The list of a kind is that of one namespace, or of all.
+    pub fn limit<K: Pictured>(&mut self, namespace: Option<String>) {
+        K::objects(self).only = namespace;
+    }
+
     /// The cluster has not answered since a time.
     pub fn lose(&mut self, since: Timestamp, error: &anyhow::Error) {
         for source in self.sources_mut() {
@@ -206,9 +261,19 @@ impl Picture {
         self.trouble = format!("{error:#}");
     }
 
-    fn sources_mut(&mut self) -> [&mut Source; 5] {
-        let Self { nodes, hats, bindings, policies, records, .. } = self;
-        [&mut nodes.source, &mut hats.source, &mut bindings.source, &mut policies.source, &mut records.source]
+    fn sources_mut(&mut self) -> [&mut Source; 9] {
+        let Self { nodes, hats, bindings, policies, records, agents, umwelts, signals, proposals, .. } = self;
+        [
+            &mut nodes.source,
+            &mut hats.source,
+            &mut bindings.source,
+            &mut policies.source,
+            &mut records.source,
+            &mut agents.source,
+            &mut umwelts.source,
+            &mut signals.source,
+            &mut proposals.source,
+        ]
     }
 
     /// How current the whole picture is: as its oldest part. `Awaited` if nothing is known yet.
@@ -257,7 +322,7 @@ impl Picture {
             swaps: self.records.all.clone(),
             policies: self.policies.all.clone(),
             nodes: self.nodes.all.clone(),
-            is_folder: false,
+            ..Snapshot::default()
         }
     }
 }

@@ -6,13 +6,16 @@ use std::fmt::Write;
 
 use anstream::adapter::strip_str;
 use hatrack_api::{Hat, HatBinding};
+use hatrack_society::signals::Senses;
 use k8s_openapi::jiff::Timestamp;
+use k8s_openapi::jiff::tz::TimeZone;
 use kube::ResourceExt;
 
 use super::picture::{Picture, Source};
-use super::screen::{Panel, items};
+use super::screen::items::Item;
+use super::screen::{Panel, Setting, items};
 use super::table::Table;
-use super::{age, bindings, devices, hats, nodes};
+use super::{age, agents, bindings, devices, hats, nodes, proposals};
 use crate::cluster::kind::Kind;
 use crate::output;
 
@@ -22,6 +25,9 @@ const WIDTH: usize = 120;
 /// Longest answer: rows of a table, and bytes.
 const MAX_ROWS: usize = 100;
 const MAX_BYTES: usize = 16 * 1024;
+
+/// Longest text in the details of an agent, proposal or signal: 1024 characters of double width.
+const MAX_MESSAGE: usize = 2048;
 
 /// Number of events in the status.
 const EVENTS: usize = 10;
@@ -38,22 +44,30 @@ pub enum Resource {
     Hat(String),
     /// `farm/repair-x7k2p`.
     Binding(String),
+    /// Agents, proposals or signals, or one of them by its key.
+    Society(Panel, Option<String>),
 }
 
 impl Resource {
     /// The resources without a name, and what they contain.
-    pub const LISTS: [(Self, &str); 4] = [
+    pub const LISTS: [(Self, &str); 7] = [
         (Self::Status, "Counts of nodes, hats and waiting requests, and the latest events"),
         (Self::Nodes, "The machines of the cluster with their devices and problems, unhealthy ones first"),
         (Self::Hats, "The hats with their wearers, terms and waiting requests"),
         (Self::Bindings, "The requests for hats, waiting ones first with the reason"),
+        (Self::Society(Panel::Agents, None), "The AI agents with their health and hats, unhealthy ones first"),
+        (Self::Society(Panel::Proposals, None), "The proposed changes with their risk, waiting ones first"),
+        (Self::Society(Panel::Signals, None), "The signals that you sense, the strongest first"),
     ];
 
     /// The templates of resources with a name.
-    pub const TEMPLATES: [(&str, &str, &str); 3] = [
+    pub const TEMPLATES: [(&str, &str, &str); 6] = [
         ("hatrack://nodes/{name}", "node", "A machine with each of its devices"),
         ("hatrack://hats/{name}", "hat", "A hat with its requirements, and the requests for it"),
         ("hatrack://bindings/{namespace}/{name}", "binding", "A request for a hat, in detail"),
+        ("hatrack://agents/{namespace}/{name}", "agent", "An AI agent, in detail"),
+        ("hatrack://proposals/{namespace}/{name}", "proposal", "A proposed change with its reviews"),
+        ("hatrack://signals/{namespace}/{name}", "signal", "A signal with its whole message"),
     ];
 
     /// What an agent asks for: `nodes`, with or without a name.
@@ -66,6 +80,9 @@ impl Resource {
             ("nodes", Some(name)) => Some(Self::Node(name)),
             ("hats", Some(name)) => Some(Self::Hat(name)),
             ("bindings", Some(name)) => Some(Self::Binding(name)),
+            ("agents", key) => Some(Self::Society(Panel::Agents, key)),
+            ("proposals", key) => Some(Self::Society(Panel::Proposals, key)),
+            ("signals", key) => Some(Self::Society(Panel::Signals, key)),
             _ => None,
         }
     }
@@ -87,15 +104,25 @@ impl Resource {
             Self::Node(name) => format!("nodes/{name}"),
             Self::Hat(name) => format!("hats/{name}"),
             Self::Binding(key) => format!("bindings/{key}"),
+            Self::Society(panel, None) => panel.title().to_lowercase(),
+            Self::Society(panel, Some(key)) => format!("{}/{key}", panel.title().to_lowercase()),
         };
         format!("{SCHEME}{path}")
     }
 }
 
-/// The text of a resource. `contains` selects rows of lists. `None` if there is no object of this name.
-pub fn text(picture: &Picture, resource: &Resource, contains: &str, now: Timestamp) -> Option<String> {
+/// The text of a resource. `contains` selects rows of lists. `None` if there is no object of this name. `reader` is the key of the
+/// user, if that is a service account.
+pub fn text(
+    picture: &Picture,
+    resource: &Resource,
+    contains: &str,
+    reader: Option<&str>,
+    now: Timestamp,
+) -> Option<String> {
     let contains = contains.to_lowercase();
     let body = match resource {
+        Resource::Society(panel, key) => return society(picture, *panel, key.as_deref(), &contains, reader, now),
         Resource::Status => status(picture, now),
         Resource::Nodes => {
             let found = items::all(picture, Panel::Nodes, &contains);
@@ -130,20 +157,65 @@ pub fn text(picture: &Picture, resource: &Resource, contains: &str, now: Timesta
             details(&bindings::full_table([binding], true, now))
         }
     };
-    Some(format!("{}\n{body}", freshness(picture, now)))
+    Some(format!("{}\n{body}", freshness(&picture.source(), now)))
 }
 
-fn freshness(picture: &Picture, now: Timestamp) -> String {
-    match picture.source() {
+fn society(
+    picture: &Picture,
+    panel: Panel,
+    key: Option<&str>,
+    contains: &str,
+    reader: Option<&str>,
+    now: Timestamp,
+) -> Option<String> {
+    let source = items::source(picture, panel);
+    let only = items::only(picture, panel).map(|namespace| format!("only the namespace {namespace}\n"));
+    let head = format!("{}\n{}", freshness(source, now), only.unwrap_or_default());
+    if !source.has_list() {
+        return Some(head);
+    }
+    let mut found = items::all(picture, panel, contains);
+    match reader.filter(|_| panel == Panel::Signals).map_or(Ok(None), |reader| senses(picture, reader)) {
+        Ok(Some(senses)) => found.retain(|item| matches!(item, Item::Signal(signal) if senses.include(signal))),
+        Ok(None) => {}
+        Err(reason) => return Some(format!("{head}it is unknown which signals you sense: {reason}\n")),
+    }
+    let setting = Setting { now, zone: TimeZone::UTC, colours: false };
+    let Some(key) = key else {
+        // The message is all that a signal has, so it is not cut to the width of a table.
+        let is_wide = panel == Panel::Signals;
+        return Some(head + &list_within(&items::table(panel, &found, is_wide, &setting), (!is_wide).then_some(WIDTH)));
+    };
+    // The namespace is optional.
+    let item = found.iter().find(|item| item.key() == key || item.key().rsplit('/').next() == Some(key))?;
+    Some(head + &facts(items::table(panel, std::slice::from_ref(item), true, &setting).quoted_to(MAX_MESSAGE)))
+}
+
+/// The senses of a service account; `None` if it is no agent.
+fn senses<'a>(picture: &'a Picture, reader: &str) -> anyhow::Result<Option<Senses<'a>>> {
+    let is_listed = picture.agents.only.as_deref().is_none_or(|only| reader.split('/').next() == Some(only));
+    anyhow::ensure!(
+        is_listed && picture.agents.source.has_list() && picture.umwelts.source.has_list(),
+        "the Agents and Umwelts of your namespace are not listed"
+    );
+    let agent = picture.agents.all.iter().find(|agent| agent.key() == reader);
+    Ok(agent.map(|agent| Senses::of(agent, &picture.umwelts.all)).transpose()?)
+}
+
+fn freshness(source: &Source, now: Timestamp) -> String {
+    match *source {
         Source::Live => "live".to_owned(),
         Source::Old(at) => format!("last known, {}", age::ago(at, now)),
         Source::Awaited => "nothing is known yet: the cluster has not answered".to_owned(),
         Source::Refused => "the user may not read the cluster".to_owned(),
+        Source::NotServed => "the cluster has no such resource type".to_owned(),
     }
 }
 
 fn status(picture: &Picture, now: Timestamp) -> String {
-    let summaries = [nodes::summary(&picture.nodes.all), bindings::summary(&picture.bindings.all)];
+    let mut summaries = vec![nodes::summary(&picture.nodes.all), bindings::summary(&picture.bindings.all)];
+    summaries.extend((!picture.agents.all.is_empty()).then(|| agents::summary(&items::agent_rows(picture))));
+    summaries.extend((!picture.proposals.all.is_empty()).then(|| proposals::summary(&picture.proposals.all)));
     let mut text = strip_str(&summaries.join("\n")).to_string();
     let events = picture.events();
     let events = items::events_table(events.iter().take(EVENTS), |at| age::ago(at, now));
@@ -153,7 +225,11 @@ fn status(picture: &Picture, now: Timestamp) -> String {
 
 /// A table that is cut to the largest size, with the number of rows that are missing.
 fn list(table: &Table) -> String {
-    let lines = lines(&table.clone().quoted(), Some(WIDTH));
+    list_within(table, Some(WIDTH))
+}
+
+fn list_within(table: &Table, width: Option<usize>) -> String {
+    let lines = lines(&table.clone().quoted(), width);
     let mut text = String::new();
     for (number, line) in lines.iter().enumerate() {
         // The first line has the titles.
@@ -170,8 +246,11 @@ fn list(table: &Table) -> String {
 
 /// A table with a single row, as a line for each column.
 fn details(table: &Table) -> String {
-    let facts = table.clone().quoted().facts();
-    output::lines(facts.into_iter().map(|(name, value)| format!("{}: {value}", name.to_lowercase())))
+    facts(table.clone().quoted())
+}
+
+fn facts(table: Table) -> String {
+    output::lines(table.facts().into_iter().map(|(name, value)| format!("{}: {value}", name.to_lowercase())))
 }
 
 fn lines(table: &Table, width: Option<usize>) -> Vec<String> {

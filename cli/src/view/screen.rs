@@ -23,7 +23,7 @@ pub use self::look::Look;
 use super::nodes::Readiness;
 use super::picture::{Event, Picture, Source};
 use super::table::{Part, clean};
-use super::{age, bindings};
+use super::{age, bindings, proposals};
 use crate::output::style;
 
 /// Longest name of a cluster in the first line.
@@ -122,12 +122,15 @@ impl Painter<'_> {
         let line = if is_chosen { "=" } else { "-" };
         let note = match (items::source(self.picture, panel), self.look.filter()) {
             (Source::Refused, _) => ": you may not list them".to_owned(),
+            (Source::NotServed, _) => ": the cluster has no such resource type".to_owned(),
             (Source::Awaited, _) => ": waiting for the cluster".to_owned(),
             (_, "") if count == 0 => ": none".to_owned(),
             (_, "") => String::new(),
             (_, filter) => format!(": {count} with \"{}\"", clean(filter)),
         };
-        let title = format!("{line}{}{note}", panel.title());
+        let only =
+            items::only(self.picture, panel).map(|namespace| format!(" in {}", clean(namespace))).unwrap_or_default();
+        let title = format!("{line}{}{only}{note}", panel.title());
         let rest = usize::from(width).saturating_sub(title.chars().count());
         title + &line.repeat(rest)
     }
@@ -172,7 +175,7 @@ fn headline(picture: &Picture, now: Timestamp, zone: &TimeZone) -> Vec<Part> {
         Source::Live => (format!("LIVE {}", items::time_of_day(now, zone, "%H:%M")), style::SUCCESS),
         Source::Old(at) => (format!("LAST KNOWN, {}", age::ago(at, now)), style::WARNING),
         Source::Awaited => ("CONNECTING".to_owned(), style::WARNING),
-        Source::Refused => ("NO ACCESS".to_owned(), style::ERROR),
+        Source::Refused | Source::NotServed => ("NO ACCESS".to_owned(), style::ERROR),
     };
     let nodes = &picture.nodes.all;
     let ready = nodes.iter().filter(|node| Readiness::of(node) == Readiness::Ready).count();
@@ -182,6 +185,7 @@ fn headline(picture: &Picture, now: Timestamp, zone: &TimeZone) -> Vec<Part> {
     let (worn, waiting) = (count(Phase::is_worn), count(|phase| phase == Phase::Pending));
     let hats = if worn == 1 { "hat" } else { "hats" };
     let requests = if waiting == 1 { "request waits" } else { "requests wait" };
+    let to_review = proposals::to_review(&picture.proposals.all);
     let alarm = |is_alarming| if is_alarming { style::WARNING } else { style::PLAIN };
     vec![
         (format!(" {name}   "), style::HEADING),
@@ -189,6 +193,7 @@ fn headline(picture: &Picture, now: Timestamp, zone: &TimeZone) -> Vec<Part> {
         (format!("{ready}/{} nodes ready   ", nodes.len()), alarm(ready < nodes.len())),
         (format!("{worn} {hats} worn   "), style::PLAIN),
         (format!("{waiting} {requests}   "), alarm(waiting > 0)),
+        (if to_review > 0 { format!("{to_review} to review   ") } else { String::new() }, style::WARNING),
     ]
 }
 

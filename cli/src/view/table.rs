@@ -99,10 +99,15 @@ impl Table {
     }
 
     /// Quotes and cuts the text that others have written, so that a reader can tell it from the rest of the table.
-    pub fn quoted(mut self) -> Self {
+    pub fn quoted(self) -> Self {
+        self.quoted_to(MAX_QUOTED)
+    }
+
+    /// The same with another limit.
+    pub fn quoted_to(mut self, width: usize) -> Self {
         for (index, _) in self.columns.iter().enumerate().filter(|(_, column)| column.free) {
             for cell in self.rows.iter_mut().map(|row| &mut row[index]).filter(|cell| !cell.text.is_empty()) {
-                cell.text = format!("{:?}", cut(&cell.text, MAX_QUOTED));
+                cell.text = format!("{:?}", cut(&cell.text, width));
             }
         }
         self

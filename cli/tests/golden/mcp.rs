@@ -31,7 +31,11 @@ impl Agent {
         let client = tokio::time::timeout(PATIENCE, ().serve_with_lifecycle(pipe, lifecycle)).await.unwrap().unwrap();
         let agent = Self { client, _server: server };
         // The lists arrive one by one.
-        let live = async { while !agent.call("look", json!({"what": "status"})).await.1.starts_with("live\n") {} };
+        let live = async {
+            for what in ["status", "agents", "signals"] {
+                while !agent.call("look", json!({"what": what})).await.1.starts_with("live\n") {}
+            }
+        };
         tokio::time::timeout(PATIENCE, live).await.unwrap();
         agent
     }
@@ -82,8 +86,8 @@ async fn both_protocol_versions_show_the_cluster() {
     for lifecycle in [ClientLifecycleMode::Initialize, new()] {
         let agent = Agent::connect(&session, "", lifecycle).await;
         let resources = agent.client.list_all_resources().await.unwrap();
-        assert_eq!(resources.len(), 4);
-        assert_eq!(agent.client.list_all_resource_templates().await.unwrap().len(), 3);
+        assert_eq!(resources.len(), 7);
+        assert_eq!(agent.client.list_all_resource_templates().await.unwrap().len(), 6);
         let mut text = String::new();
         for uri in resources.iter().map(|resource| resource.uri.as_str()) {
             writeln!(text, "# {uri}\n{}", agent.read(uri).await).unwrap();
@@ -131,7 +135,7 @@ async fn an_agent_asks_for_a_hat_and_takes_it_off() {
 #[tokio::test]
 async fn without_write_nothing_can_be_changed() {
     let agent = Agent::connect(&lab(), "", new()).await;
-    for tool in ["wear", "release", "cosign", "verdict"] {
+    for tool in ["wear", "release", "signal", "propose", "cosign", "verdict", "review"] {
         let request =
             CallToolRequestParams::new(tool).with_arguments(json!({"hat": "boss"}).as_object().unwrap().clone());
         agent.client.call_tool(request).await.unwrap_err();

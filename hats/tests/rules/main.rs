@@ -12,3 +12,4 @@ mod places;
 mod stage;
 mod succession;
 mod throttles;
+mod umwelts;

@@ -22,6 +22,7 @@ pub enum Event {
     HatGone(String),
     Policy(Box<HatPolicy>),
     PolicyGone,
+    Ceiling(Ceiling),
     Binding(Box<HatBinding>),
     BindingGone(Uid),
     Swap(Box<HatSwap>),
@@ -32,6 +33,18 @@ pub enum Event {
     GrantGone(Uid, Scope),
 }
 
+/// The wearer that can be an agent.
+pub const AGENT: &str = "w5";
+
+/// The limits of that wearer.
+#[derive(Clone, Copy, Debug)]
+pub enum Ceiling {
+    None,
+    MissingUmwelt,
+    /// The Umwelt affords the hats that begin with this text.
+    Prefix(&'static str),
+}
+
 /// One watch for each kind. Events are only ordered within a watch.
 pub const STREAMS: usize = 6;
 /// Index of the watch for grants.
@@ -40,7 +53,7 @@ pub const GRANTS: usize = 5;
 impl Event {
     fn stream(&self) -> usize {
         match self {
-            Self::Hat(_) | Self::HatGone(_) | Self::Policy(_) | Self::PolicyGone => 0,
+            Self::Hat(_) | Self::HatGone(_) | Self::Policy(_) | Self::PolicyGone | Self::Ceiling(_) => 0,
             Self::Binding(_) | Self::BindingGone(_) => 1,
             Self::Swap(_) | Self::SwapGone(_) => 2,
             Self::Node(_) => 3,
@@ -65,6 +78,7 @@ pub struct Cluster {
     /// Hats that were put on within a day of their creation, since the policy was created.
     pub worn_new: BTreeSet<(Timestamp, String)>,
     pub policy: Option<HatPolicy>,
+    pub ceiling: Ceiling,
     pub bindings: BTreeMap<Uid, HatBinding>,
     pub swaps: BTreeMap<String, HatSwap>,
     pub nodes: BTreeMap<String, ClusterNode>,
@@ -141,6 +155,7 @@ impl Cluster {
             hats: BTreeMap::new(),
             worn_new: BTreeSet::new(),
             policy: None,
+            ceiling: Ceiling::None,
             bindings: BTreeMap::new(),
             swaps: BTreeMap::new(),
             nodes: BTreeMap::new(),
@@ -198,6 +213,11 @@ impl Cluster {
         policy.metadata.resource_version = Some(self.next_version());
         self.policy = Some(policy.clone());
         self.emit(Event::Policy(Box::new(policy)));
+    }
+
+    pub fn put_ceiling(&mut self, ceiling: Ceiling) {
+        self.ceiling = ceiling;
+        self.emit(Event::Ceiling(ceiling));
     }
 
     pub fn drop_policy(&mut self) {
@@ -297,7 +317,7 @@ impl Cluster {
 
     /// The initial list of a new watch.
     pub fn listed(&self) -> Vec<Event> {
-        let mut events: Vec<Event> = vec![];
+        let mut events = vec![Event::Ceiling(self.ceiling)];
         events.extend(self.policy.clone().map(|policy| Event::Policy(Box::new(policy))));
         events.extend(self.hats.values().map(|hat| Event::Hat(Box::new(hat.clone()))));
         events.extend(self.leases.values().map(|lease| Event::Lease(Box::new(lease.clone()))));

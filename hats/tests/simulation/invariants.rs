@@ -8,7 +8,7 @@ use hatrack_api::{Hat, HatBinding, HatBindingStatus, HatSwap};
 use hatrack_hats::World;
 use jiff::{SignedDuration, Timestamp};
 
-use crate::cluster::{Cluster, RETENTION_DAYS, spiffe};
+use crate::cluster::{AGENT, Ceiling, Cluster, RETENTION_DAYS, spiffe};
 
 fn worn(phase: Phase) -> bool {
     matches!(phase, Phase::Warmup | Phase::Active | Phase::Probation)
@@ -89,6 +89,12 @@ fn goes_on(cluster: &Cluster, uid: &str, binding: &HatBinding, record: &HatSwapS
     assert!(cluster.policy.is_some(), "{hat_name} goes on without a policy");
     let account = binding.spec.wearer.service_account_ref.as_ref().unwrap();
     assert_eq!(*wearer, spiffe(&account.name), "a wearer is not its service account");
+    let is_afforded = match cluster.ceiling {
+        Ceiling::None => true,
+        Ceiling::MissingUmwelt => false,
+        Ceiling::Prefix(prefix) => hat_name.starts_with(prefix),
+    };
+    assert!(is_afforded || account.name != AGENT, "an agent wears {hat_name} outside its Umwelt");
     let latest =
         binding.spec.verdicts.iter().filter(|verdict| verdict.by != *wearer).max_by_key(|verdict| verdict.at.0);
     let probation = latest.is_some_and(|verdict| verdict.action == VerdictAction::Probation);

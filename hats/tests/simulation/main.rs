@@ -166,17 +166,21 @@ fn equal_seeds_give_equal_histories() {
     assert_eq!(records(), records());
 }
 
-/// Disables a rule, and expects the violation of its invariant.
-fn violates(rule: Rule, expected: &str) {
-    let found = (0..SEEDS_FOR_A_RULE)
-        .any(|seed| reasons(seed, Rules::default().without(rule)).is_err_and(|message| message.contains(expected)));
-    assert!(found, "without the rule {} nothing is violated in {SEEDS_FOR_A_RULE} seeds", rule.as_str());
+/// Expects the violation of an invariant with a rule disabled.
+fn violates(rules: Rules, expected: &str) {
+    let found = (0..SEEDS_FOR_A_RULE).any(|seed| reasons(seed, rules).is_err_and(|message| message.contains(expected)));
+    assert!(found, "none of {SEEDS_FOR_A_RULE} seeds finds `{expected}`");
+}
+
+#[test]
+fn umwelts_are_needed() {
+    violates(Rules::default().without_umwelts(), "outside its Umwelt");
 }
 
 macro_rules! each_rule_is_needed {
     ($($name:ident: $rule:ident, $message:literal;)*) => {
         mod each_rule_is_needed {
-            $(#[test] fn $name() { super::violates(super::Rule::$rule, $message); })*
+            $(#[test] fn $name() { super::violates(super::Rules::default().without(super::Rule::$rule), $message); })*
 
             #[test]
             fn every_rule_is_tested() {

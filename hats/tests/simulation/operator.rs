@@ -6,7 +6,7 @@ use hatrack_hats::throttles::Rules;
 use hatrack_hats::{Action, Moment, Plan, World, decide_by};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use crate::cluster::{Cluster, Event, GRANTS, Refused, STREAMS};
+use crate::cluster::{AGENT, Ceiling, Cluster, Event, GRANTS, Refused, STREAMS};
 
 pub struct Operator {
     rules: Rules,
@@ -45,7 +45,7 @@ impl Operator {
         let mut is_all = true;
         for (stream, seen) in self.seen.iter_mut().enumerate() {
             let events = &cluster.streams[stream];
-            // Hats and policy are always current, because the invariants compare with their present state.
+            // Hats, policy and Umwelts are always current, because the invariants compare with their present state.
             let until = if stream == 0 || rng.u32(0..4) > 0 { events.len() } else { rng.usize(*seen..=events.len()) };
             for event in &events[*seen..until] {
                 observe(world, event.clone(), cluster);
@@ -239,6 +239,12 @@ fn observe(world: &mut World, event: Event, cluster: &Cluster) {
         Event::Hat(hat) => world.observe_hat(*hat),
         Event::HatGone(name) => world.forget_hat(&name),
         Event::Policy(policy) => world.observe_policy(*policy),
+        Event::Ceiling(ceiling) => {
+            let affordances =
+                if let Ceiling::Prefix(prefix) = ceiling { Some(vec![format!("{prefix}*")]) } else { None };
+            world.observe_umwelt("default/narrow", affordances);
+            world.observe_agent(&format!("default/{AGENT}"), (!matches!(ceiling, Ceiling::None)).then_some("narrow"))
+        }
         Event::PolicyGone => world.forget_policy(),
         Event::Binding(binding) => world.observe_binding(*binding, steady),
         Event::BindingGone(uid) => world.forget_binding(&uid),

@@ -1,4 +1,4 @@
-//! People, who request, co-sign, judge and delete bindings, clear statuses, and change hats and the policy.
+//! People, who request, co-sign, judge and delete bindings, clear statuses, and change hats, Umwelts and the policy.
 
 use fastrand::Rng;
 use hatrack_api::{Hat, HatBinding};
@@ -6,13 +6,13 @@ use hatrack_hats::Uid;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::json;
 
-use crate::cluster::{Cluster, policy, spiffe};
+use crate::cluster::{Ceiling, Cluster, policy, spiffe};
 
 const WEARERS: u32 = 6;
 const MOST_BINDINGS: usize = 40;
 
 pub fn act(cluster: &mut Cluster, rng: &mut Rng) {
-    match rng.u32(0..106) {
+    match rng.u32(0..110) {
         0..30 => {
             for _ in 0..rng.u32(1..5) {
                 ask(cluster, rng);
@@ -31,6 +31,9 @@ pub fn act(cluster: &mut Cluster, rng: &mut Rng) {
             }
         }
         97..100 => drop_and_restore(cluster, rng),
+        100..104 => cluster.put_ceiling(
+            rng.choice([Ceiling::None, Ceiling::MissingUmwelt, Ceiling::Prefix("p"), Ceiling::Prefix("g")]).unwrap(),
+        ),
         _ => replace_new_hats(cluster, rng),
     }
 }
@@ -55,7 +58,8 @@ fn ask_for(cluster: &mut Cluster, rng: &mut Rng, hat: &str) {
     }
     cluster.asked += 1;
     let uid = format!("uid-{:05}", cluster.asked);
-    let name = format!("w{}", rng.u32(0..WEARERS));
+    // The wearer of the bootstrap exception is w0. It has to ask often for that exception to end while it is used.
+    let name = format!("w{}", rng.u32(0..if hat == "first" { 2 } else { WEARERS }));
     // Sometimes with the identity of another service account.
     let account = if rng.u32(0..25) == 0 { "mallory".to_owned() } else { name.clone() };
     let spec = json!({"hat": hat, "wearer": {"spiffeID": spiffe(&name),

@@ -23,10 +23,21 @@ pub struct ClusterState {
     pub(super) generation: u64,
     /// Kinds that were listed.
     pub(super) listed: BTreeSet<&'static str>,
+    /// Optional kinds that count as listed, although they cannot be.
+    unavailable: BTreeMap<&'static str, Unavailable>,
     /// Errors of the watches, by kind.
     pub(super) errors: BTreeMap<&'static str, String>,
     /// The `resourceVersion` that the watch of each kind has reached.
     pub(super) versions: BTreeMap<&'static str, u64>,
+}
+
+/// Why an optional kind cannot be listed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Unavailable {
+    /// The API server does not serve it, so there are no objects.
+    NotServed,
+    /// The operator may not list it, so its objects are unknown.
+    Forbidden,
 }
 
 impl ClusterState {
@@ -38,6 +49,21 @@ impl ClusterState {
     /// Whether every kind was listed.
     pub fn is_synced(&self) -> bool {
         KINDS.iter().all(|kind| self.listed.contains(kind))
+    }
+
+    /// Whether the cluster has the optional kinds, and the operator may read them.
+    pub fn has_society(&self) -> bool {
+        self.is_synced() && self.unavailable.is_empty()
+    }
+
+    /// Counts a kind as listed. Returns whether that may affect a decision.
+    pub(super) fn set_listed(&mut self, kind: &'static str, unavailable: Option<Unavailable>) -> bool {
+        let before = match unavailable {
+            Some(why) => self.unavailable.insert(kind, why),
+            None => self.unavailable.remove(kind),
+        };
+        self.world.set_ceilings_unknown(self.unavailable.values().any(|why| *why == Unavailable::Forbidden));
+        self.listed.insert(kind) || before != unavailable
     }
 
     /// Whether the watch has passed this version of an object, so that a later change or deletion of it is known.

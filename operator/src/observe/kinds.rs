@@ -13,7 +13,7 @@ use super::cache::{Cache, ClusterState};
 use super::grants::GrantPart;
 
 /// The names of all watched kinds in messages.
-pub const KINDS: [&str; 10] = [
+pub const KINDS: [&str; 12] = [
     Hat::KIND,
     HatPolicy::KIND,
     HatBinding::KIND,
@@ -24,12 +24,21 @@ pub const KINDS: [&str; 10] = [
     <RoleBinding as Cached>::KIND,
     <ClusterRole as Cached>::KIND,
     <ClusterRoleBinding as Cached>::KIND,
+    AGENTS,
+    UMWELTS,
 ];
+
+/// Kinds that a cluster lacks if its manifests are older than the operator, by their plural names.
+pub const AGENTS: &str = "agents";
+pub const UMWELTS: &str = "umwelts";
 
 /// A kind that is cached. `managedFields` are dropped: they are a tenth of an object, and no rule reads them.
 pub trait Cached: Resource + Sized {
     /// Name of the kind in messages.
     const KIND: &'static str;
+
+    /// Whether the operator works without this kind.
+    const IS_OPTIONAL: bool = false;
 
     /// Key of the object in the cache.
     fn key(&self) -> String {

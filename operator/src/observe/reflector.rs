@@ -6,18 +6,25 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::StreamExt;
+use hatrack_api::{GROUP, VERSION};
 use hatrack_service::clock::since_boot;
 use hatrack_service::log::{FailureLog, chain};
 use kube::runtime::watcher::{self, Event};
-use kube::{Api, Resource};
+use kube::{Api, Client, Resource};
 use serde::de::DeserializeOwned;
 use tokio::time::sleep;
 
-use super::cache::Cache;
+use super::cache::{Cache, Unavailable};
 use super::kinds::{Cached, version};
 use super::list_watch::list_and_watch;
-use crate::api_error::{ApiError, Reason};
+use crate::api_error::{ApiError, Reason, with_timeout};
 use crate::config::{BackoffLimits, Config};
+
+/// Interval at which an optional kind that is unavailable is looked for.
+const LOOK_AGAIN: Duration = Duration::from_secs(1);
+
+/// Number of refusals after which an optional kind counts as forbidden. An API server that has just started does not know all roles yet.
+const REFUSALS: u32 = 3;
 
 /// Logs an outage of the API server once for all watches.
 #[derive(Clone, Default)]
@@ -44,13 +51,21 @@ pub struct Reflector {
     backoff: BackoffLimits,
     watch_timeout: u32,
     resync: Duration,
+    timeout: Duration,
 }
 
 impl Reflector {
     /// `outage` is shared by all reflectors.
     pub fn new(config: &Config, cache: Cache, outage: Outage) -> Self {
         let (backoff, watch_timeout) = (config.backoff, config.api.watch_seconds());
-        Self { cache, outage, backoff, watch_timeout, resync: config.api.resync.get() }
+        Self {
+            cache,
+            outage,
+            backoff,
+            watch_timeout,
+            resync: config.api.resync.get(),
+            timeout: config.api.request_timeout.get(),
+        }
     }
 
     /// Runs forever.
@@ -60,6 +75,7 @@ impl Reflector {
         K::DynamicType: Default,
     {
         let config = watcher::Config::default().timeout(self.watch_timeout);
+        let (client, mut refusals) = (api.clone().into_client(), 0_u32);
         let mut events = list_and_watch(&self.cache, api, config, self.resync);
         let mut list = PendingList::default();
         let mut contact = Contact { last: since_boot(), is_lost: false };
@@ -71,6 +87,7 @@ impl Reflector {
                     // `Init` is sent before the API server has answered.
                     if !matches!(event, Event::Init) {
                         backoff.reset();
+                        refusals = 0;
                         failures.log_end(&format!("watching {} again", K::KIND));
                         self.outage.end();
                         self.update_contact::<K>(&event, &mut contact);
@@ -79,11 +96,43 @@ impl Reflector {
                 }
                 Err(error) => {
                     contact.is_lost = true;
-                    self.failed::<K>(error, &mut failures);
-                    sleep(backoff.next_delay()).await;
+                    let failure = ApiError::from(error);
+                    let is_refused = K::IS_OPTIONAL && matches!(failure.reason(), Reason::Forbidden | Reason::NotFound);
+                    if is_refused && self.wait_while_not_served::<K>(&client).await {
+                        continue;
+                    }
+                    refusals = if is_refused { refusals.saturating_add(1) } else { 0 };
+                    self.failed::<K>(&failure, refusals >= REFUSALS, &mut failures);
+                    sleep(if is_refused { LOOK_AGAIN } else { backoff.next_delay() }).await;
                 }
             }
         }
+    }
+
+    /// Counts a kind as empty for as long as discovery says that it does not exist. Returns whether it said so at all. The error of a list
+    /// cannot tell: roles are checked first.
+    async fn wait_while_not_served<K: Cached>(&self, client: &Client) -> bool {
+        let group = format!("{GROUP}/{VERSION}");
+        let mut was_absent = false;
+        while let Ok(served) = with_timeout(self.timeout, client.list_api_group_resources(&group)).await
+            && served.resources.iter().all(|resource| resource.name != K::KIND)
+        {
+            if !std::mem::replace(&mut was_absent, true) {
+                tracing::info!(hint = "apply k8s/ of this version", "the cluster has no resource type for {}", K::KIND);
+            }
+            self.cache.update(|state| {
+                state.errors.remove(K::KIND);
+                for key in K::cached_versions(state).keys() {
+                    K::forget(state, key);
+                }
+                state.set_listed(K::KIND, Some(Unavailable::NotServed))
+            });
+            sleep(LOOK_AGAIN).await;
+        }
+        if was_absent {
+            self.cache.update_own(|state| _ = state.listed.remove(K::KIND));
+        }
+        was_absent
     }
 
     /// Once a failed watch is synced again, tells the world how long it was blind. That starts with the last event, because a connection can
@@ -99,16 +148,20 @@ impl Reflector {
         }
     }
 
-    /// The kind counts as not listed until the next list, which may show that the API server was restored.
-    fn failed<K: Cached>(&self, error: watcher::Error, failures: &mut FailureLog) {
-        let failure = ApiError::from(error);
+    /// The kind counts as not listed until the next list, which may show that the API server was restored. A forbidden optional kind
+    /// holds only the requests that depend on it.
+    fn failed<K: Cached>(&self, failure: &ApiError, is_forbidden: bool, failures: &mut FailureLog) {
         match failure.reason() {
-            Reason::Credentials | Reason::Unreachable => self.outage.log(&failure),
-            _ => failures.log(&format!("failed to watch {}", K::KIND), &failure, failure.hint()),
+            Reason::Credentials | Reason::Unreachable => self.outage.log(failure),
+            _ => failures.log(&format!("failed to watch {}", K::KIND), failure, failure.hint()),
         }
         self.cache.update_own(|state| {
-            state.listed.remove(K::KIND);
-            state.errors.insert(K::KIND, chain(&failure));
+            if is_forbidden {
+                state.revision += u64::from(state.set_listed(K::KIND, Some(Unavailable::Forbidden)));
+            } else {
+                state.listed.remove(K::KIND);
+            }
+            state.errors.insert(K::KIND, chain(failure));
         });
     }
 
@@ -139,7 +192,7 @@ impl Reflector {
                     let gone = list.before.keys().filter(|key| !list.listed.contains(*key));
                     let forgotten = gone.filter(|key| K::forget(state, key)).count();
                     *list = PendingList::default();
-                    state.listed.insert(K::KIND) || forgotten > 0
+                    state.set_listed(K::KIND, None) || forgotten > 0
                 }
                 Event::Apply(object) => object.observe(state, now),
                 Event::Delete(object) => K::forget(state, &object.key()),

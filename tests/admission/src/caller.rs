@@ -74,6 +74,11 @@ impl Caller {
         Self::with_token(plane, SYSTEM_NAMESPACE, OPERATOR_ACCOUNT).await
     }
 
+    /// The controller of Agents and Memories.
+    pub async fn workload_controller(plane: &ControlPlane) -> Self {
+        Self::with_token(plane, SYSTEM_NAMESPACE, "hatrack-workloads").await
+    }
+
     /// The controller that empties namespaces which go.
     pub async fn namespace_controller(plane: &ControlPlane) -> Self {
         Self::with_token(plane, "kube-system", "namespace-controller").await
@@ -130,6 +135,12 @@ impl Caller {
     pub async fn may(&self, verb: &str, hat: &str) {
         let rule = json!({"apiGroups": [GROUP], "resources": ["hats"], "resourceNames": [hat], "verbs": [verb]});
         self.granted(&json!([rule]), &json!({"group": GROUP, "resource": "hats", "name": hat, "verb": verb})).await;
+    }
+
+    /// Gives the caller a verb on all objects of a resource.
+    pub async fn may_all(&self, verb: &str, group: &str, resource: &str) {
+        let rule = json!({"apiGroups": [group], "resources": [resource], "verbs": [verb]});
+        self.granted(&json!([rule]), &json!({"group": group, "resource": resource, "verb": verb})).await;
     }
 
     /// Lets the caller do anything to Nodes.

@@ -16,6 +16,7 @@ mod process;
 mod registration;
 mod sample;
 mod scheduler;
+mod signals;
 mod society;
 mod table;
 mod top;
@@ -65,6 +66,8 @@ enum Topic {
     Load,
     /// `hatrack top` with 1,000 machines, beside kubectl, and k9s if it is installed
     Top,
+    /// Memory and answers with up to 10,000 signals in a namespace, beside kubectl
+    Signals,
 }
 
 #[tokio::main]
@@ -100,6 +103,7 @@ async fn measure(table: &mut Table, topic: Topic) -> Result<()> {
             Ok(())
         }
         Topic::Load => load::measure(table, &*plane().await?).await,
+        Topic::Signals => Box::pin(signals::measure(table, &*plane().await?)).await,
         Topic::Top => top::measure(table, &*plane().await?).await,
     }
 }

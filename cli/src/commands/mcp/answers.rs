@@ -2,16 +2,21 @@
 
 use std::fmt::Write;
 
-use hatrack_api::{Hat, HatBinding};
+use hatrack_api::pheromone::{PheromoneSpec, default_half_life, default_intensity};
+use hatrack_api::proposal::default_ttl;
+use hatrack_api::umwelt::includes;
+use hatrack_api::{Agent, Hat, HatBinding, Umwelt};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use serde_json::Value;
 
+use super::tools::{Propose, Signal};
 use crate::args::IdentityOptions;
 use crate::cluster::Cluster;
 use crate::cluster::kind::Kind;
 use crate::cluster::request::HatRequest;
-use crate::commands::{release, wear, why};
+use crate::commands::proposal::create::{self, Draft};
+use crate::commands::{release, signal, wear, why};
 use crate::identity::{self, Identity};
 use crate::view::{bindings, wearer};
 
@@ -38,9 +43,10 @@ pub async fn whoami(cluster: &Cluster) -> anyhow::Result<String> {
         let state = [status.phase.to_string(), bindings::until(&status, now)].join(" ");
         _ = writeln!(text, "{}: {}, {}", binding.spec.hat, state.trim(), binding.key());
     }
-    let mut hats = Vec::new();
+    let (mut hats, ceiling) = (Vec::new(), affordances(cluster, &me).await);
     for hat in cluster.list::<Hat>().await?.iter().map(ResourceExt::name_any).take(MAX_HATS) {
-        if cluster.may_wear(&hat).await? {
+        let is_afforded = ceiling.as_ref().is_none_or(|entries| entries.iter().any(|entry| includes(entry, &hat)));
+        if is_afforded && cluster.may_wear(&hat).await? {
             hats.push(hat);
         }
     }
@@ -64,6 +70,35 @@ pub async fn release(cluster: &Cluster, key: &str) -> anyhow::Result<String> {
     let (namespace, name) = split(cluster, key);
     let binding = release::withdraw(cluster, &namespace, &name).await?;
     Ok(release::describe(&binding))
+}
+
+pub async fn signal(cluster: &Cluster, arguments: Signal) -> anyhow::Result<String> {
+    let spec = PheromoneSpec {
+        type_: arguments.type_,
+        source: identity::author(cluster, cluster.namespace()).await?,
+        target: arguments.to,
+        payload: arguments.message,
+        emitted_at: None,
+        initial_intensity: default_intensity(),
+        half_life_minutes: arguments.half_life_minutes.unwrap_or(default_half_life()),
+    };
+    signal::emit(cluster, cluster.namespace(), spec).await
+}
+
+pub async fn propose(cluster: &Cluster, arguments: Propose) -> anyhow::Result<String> {
+    let Propose { target, patch, delete, rationale, auto_merge } = arguments;
+    anyhow::ensure!(patch.is_some() != delete, "give either `patch` or `delete`");
+    let draft = Draft { target, patch, auto_merge, rationale, ttl_seconds: default_ttl() };
+    let key = create::propose(cluster, cluster.namespace(), draft).await?.key();
+    Ok(format!("{key} is proposed: `look` at `proposals` with this name for its risk and its phase"))
+}
+
+/// The affordances of the user's Umwelt; `None` if it has none, or the user cannot read it. The operator enforces them in any case.
+async fn affordances(cluster: &Cluster, me: &Identity) -> Option<Vec<String>> {
+    let (Cluster::Kubernetes(kubernetes), Some(account)) = (cluster, &me.account) else { return None };
+    let name = kubernetes.get_in::<Agent>(&account.namespace, &account.name).await.ok()??.spec.umwelt?;
+    let umwelt = kubernetes.get_in::<Umwelt>(&account.namespace, &name).await.ok()?;
+    Some(umwelt.map(|umwelt| umwelt.spec.affordances).unwrap_or_default())
 }
 
 async fn me(cluster: &Cluster) -> anyhow::Result<Identity> {

@@ -29,11 +29,34 @@ pub struct Wear {
 #[serde(deny_unknown_fields)]
 pub struct Nothing {}
 
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub struct Signal {
+    #[serde(rename = "type")]
+    pub type_: String,
+    pub message: String,
+    pub to: Option<String>,
+    pub half_life_minutes: Option<f64>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub struct Propose {
+    pub target: String,
+    pub patch: Option<JsonObject>,
+    #[serde(default)]
+    pub delete: bool,
+    pub rationale: String,
+    #[serde(default)]
+    pub auto_merge: bool,
+}
+
 /// The tools that read, and with `can_write` those that write. None of them approves anything: a model that was talked into something must not
 /// approve it.
 pub fn all(can_write: bool) -> Vec<Tool> {
     let text = |description: &str| json!({"type": "string", "description": description});
-    let what = json!({"type": "string", "enum": ["status", "nodes", "hats", "bindings"]});
+    let what =
+        json!({"type": "string", "enum": ["status", "nodes", "hats", "bindings", "agents", "proposals", "signals"]});
     let binding = || json!({"binding": text("Name of the binding, with its namespace: farm/repair-x7k2p")});
     let reads = ToolAnnotations::new().read_only(true).destructive(false).idempotent(true).open_world(false);
     let writes = |is_destructive| {
@@ -42,8 +65,8 @@ pub fn all(can_write: bool) -> Vec<Tool> {
     let mut tools = vec![
         tool(
             "look",
-            "Shows the cluster: its status, nodes, hats, or the requests for hats (bindings). With a name, one of them in detail.",
-            &json!({"what": what, "name": text("Name of a node or hat, or namespace/name of a binding"),
+            "Shows the cluster: its status, nodes, hats, requests for hats (bindings), AI agents, proposals, or the signals that you sense. With a name, one of them in detail.",
+            &json!({"what": what, "name": text("Name of a node or hat, or namespace/name of anything else"),
                 "contains": text("List only rows that contain this text")}),
             &["what"],
             reads.clone(),
@@ -73,6 +96,31 @@ pub fn all(can_write: bool) -> Vec<Tool> {
                 writes(false),
             ),
             tool("release", "Takes a hat off, or withdraws a request.", &binding(), &["binding"], writes(true)),
+            tool(
+                "signal",
+                "Tells the agents of your namespace something. A signal fades, and causes no action.",
+                &json!({
+                    "type": text("A word in capitals, such as WARNING"),
+                    "message": text("At most 1024 characters"),
+                    "to": text("Name of one agent; by default all"),
+                    "halfLifeMinutes": {"type": "number", "description": "Between 0.1 and 10080; by default 10"},
+                }),
+                &["type", "message"],
+                writes(false).idempotent(false),
+            ),
+            tool(
+                "propose",
+                "Proposes to patch or delete an object. Its risk decides who has to approve; then an applier makes the change.",
+                &json!({
+                    "target": text("RESOURCE.GROUP/NAME, such as deployments.apps/web or configmaps/settings"),
+                    "patch": {"type": "object", "description": "A JSON merge patch"},
+                    "delete": {"type": "boolean", "description": "Delete the target instead"},
+                    "rationale": text("The reason, for reviewers"),
+                    "autoMerge": {"type": "boolean", "description": "No review if the risk is low; needs a hat that allows this"},
+                }),
+                &["target", "rationale"],
+                writes(true).idempotent(false),
+            ),
         ]);
     }
     tools

@@ -20,10 +20,17 @@ pub enum Panel {
     Hats,
     Devices,
     Events,
+    Agents,
+    Proposals,
+    Signals,
 }
 
 impl Panel {
-    pub const ALL: [Self; 4] = [Self::Nodes, Self::Hats, Self::Devices, Self::Events];
+    pub const ALL: [Self; 7] =
+        [Self::Nodes, Self::Hats, Self::Devices, Self::Events, Self::Agents, Self::Proposals, Self::Signals];
+
+    /// The panels of the second screen.
+    const SOCIETY: [Self; 3] = [Self::Agents, Self::Proposals, Self::Signals];
 
     pub const fn title(self) -> &'static str {
         match self {
@@ -31,6 +38,9 @@ impl Panel {
             Self::Hats => "HATS",
             Self::Devices => "DEVICES",
             Self::Events => "EVENTS",
+            Self::Agents => "AGENTS",
+            Self::Proposals => "PROPOSALS",
+            Self::Signals => "SIGNALS",
         }
     }
 
@@ -63,6 +73,8 @@ const fn fits(screen: Rect, (width, height): (u16, u16)) -> bool {
 pub fn columns(screen: Rect, chosen: Panel) -> Vec<Vec<Panel>> {
     if !fits(screen, SMALL) {
         vec![]
+    } else if fits(screen, MANY) && Panel::SOCIETY.contains(&chosen) {
+        vec![Panel::SOCIETY.to_vec()]
     } else if fits(screen, WIDE) {
         vec![vec![Panel::Nodes, Panel::Hats], vec![Panel::Devices, Panel::Events]]
     } else if fits(screen, MANY) && chosen != Panel::Devices {
@@ -143,7 +155,7 @@ mod tests {
                 let arrangement = arrange(screen, head, chosen, |panel| 7 * panel as usize);
                 let lines: u32 = arrangement.panels.iter().map(|(_, area)| area.area()).sum();
                 let rows = u32::from(height - head - 1);
-                let gap = if arrangement.wide { rows } else { 0 };
+                let gap = if columns(screen, chosen).len() > 1 { rows } else { 0 };
                 assert_eq!(lines + gap, u32::from(width) * rows, "{width}x{height}");
                 assert!(arrangement.panels.iter().any(|(panel, _)| *panel == chosen), "{width}x{height} {chosen:?}");
             }

@@ -2,7 +2,7 @@
 
 use anstyle::Style;
 use hatrack_api::cluster_node::{Device, DeviceClass};
-use hatrack_api::{ClusterNode, HatBinding};
+use hatrack_api::{Agent, ClusterNode, HatBinding, Proposal};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 
@@ -10,8 +10,8 @@ use super::items::Item;
 use crate::cluster::kind::Kind;
 use crate::output::style;
 use crate::view::picture::Event;
-use crate::view::table::{Part, clean, wrap};
-use crate::view::{bindings, device, nodes, wearer};
+use crate::view::table::{Part, Table, clean, wrap};
+use crate::view::{agents, bindings, device, nodes, proposals, signals, wearer};
 
 /// Width of long texts.
 const WIDTH: usize = 74;
@@ -23,6 +23,14 @@ pub fn of(item: &Item<'_>, option: &str, now: Timestamp) -> Vec<Part> {
         Item::Binding(binding) => binding_details(binding, now),
         Item::Device(node, device) => device_details(node, device),
         Item::Event(event) => event_details(event),
+        Item::Agent(row) => (facts(item, agents::table([row], true, now)), agent_commands(&item.key())),
+        Item::Proposal(proposal) => {
+            (facts(item, proposals::table([*proposal], true, now)), proposal_commands(&item.key()))
+        }
+        Item::Signal(signal) => {
+            let command = format!("signals -n {} --type {}", signal.namespace().unwrap_or_default(), signal.spec.type_);
+            (facts(item, signals::table([*signal], true, now)), vec![command])
+        }
     };
     text.0.push((String::new(), style::PLAIN));
     text.heading("Commands");
@@ -114,6 +122,32 @@ fn event_details(event: &Event) -> (Text, Vec<String>) {
     let mut text = Text::default();
     text.heading(&format!("{} at {}", event.about, event.at));
     text.line(&event.text);
-    let is_binding = event.about.contains('/');
-    (text, if is_binding { binding_commands(&event.about, None) } else { vec![format!("nodes {}", event.about)] })
+    let commands = match event.kind {
+        Agent::NOUN => agent_commands(&event.about),
+        Proposal::NOUN => proposal_commands(&event.about),
+        _ if event.about.contains('/') => binding_commands(&event.about, None),
+        _ => vec![format!("nodes {}", event.about)],
+    };
+    (text, commands)
+}
+
+/// A line for each column of a row.
+fn facts(item: &Item<'_>, table: Table) -> Text {
+    let mut text = Text::default();
+    text.heading(&item.key());
+    for (name, value) in table.facts() {
+        text.line(&format!("{}: {value}", name.to_lowercase()));
+    }
+    text
+}
+
+fn agent_commands(key: &str) -> Vec<String> {
+    let (namespace, name) = key.split_once('/').unwrap_or_default();
+    vec![format!("agents {name} -n {namespace} -o yaml"), format!("signals --for {name} -n {namespace}")]
+}
+
+/// Without the review: the screen may cut the patch, and this command shows all of it first.
+fn proposal_commands(key: &str) -> Vec<String> {
+    let (namespace, name) = key.split_once('/').unwrap_or_default();
+    vec![format!("proposals {name} -n {namespace}")]
 }

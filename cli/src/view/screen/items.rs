@@ -3,7 +3,8 @@
 use std::ops::Range;
 
 use hatrack_api::cluster_node::Device;
-use hatrack_api::{ClusterNode, HatBinding};
+use hatrack_api::{ClusterNode, HatBinding, Pheromone, Proposal};
+use hatrack_society::signals::strongest_first;
 use k8s_openapi::jiff::Timestamp;
 use k8s_openapi::jiff::tz::TimeZone;
 use kube::ResourceExt;
@@ -14,7 +15,7 @@ use crate::cluster::kind::Kind;
 use crate::output::style;
 use crate::view::picture::{Event, Picture, Source};
 use crate::view::table::{Cell, Column, Table};
-use crate::view::{bindings, devices, nodes, wearer};
+use crate::view::{agents, bindings, devices, nodes, proposals, signals, wearer};
 
 #[derive(Debug, Clone)]
 pub enum Item<'a> {
@@ -22,6 +23,9 @@ pub enum Item<'a> {
     Binding(&'a HatBinding),
     Device(&'a ClusterNode, &'a Device),
     Event(Event),
+    Agent(agents::Row<'a>),
+    Proposal(&'a Proposal),
+    Signal(&'a Pheromone),
 }
 
 impl Item<'_> {
@@ -32,6 +36,9 @@ impl Item<'_> {
             Self::Binding(binding) => binding.key(),
             Self::Device(node, device) => format!("{}/{}", node.name_any(), device.name),
             Self::Event(event) => format!("{} {}", event.at, event.about),
+            Self::Agent(row) => row.agent.key(),
+            Self::Proposal(proposal) => proposal.key(),
+            Self::Signal(signal) => signal.key(),
         }
     }
 
@@ -41,6 +48,9 @@ impl Item<'_> {
             Self::Binding(binding) => bindings::phase(binding).to_string(),
             Self::Device(_, device) => device.health.state.to_string(),
             Self::Event(_) => String::new(),
+            Self::Agent(row) => row.health.to_string(),
+            Self::Proposal(proposal) => proposals::phase(proposal).to_string(),
+            Self::Signal(signal) => signal.spec.type_.clone(),
         }
     }
 
@@ -58,6 +68,15 @@ impl Item<'_> {
                 vec![self.key(), self.state(), device.health.reason.clone(), user]
             }
             Self::Event(event) => vec![event.about.clone(), event.text.clone()],
+            Self::Agent(row) => {
+                vec![self.key(), self.state(), row.hats.clone(), row.agent.spec.description.clone().unwrap_or_default()]
+            }
+            Self::Proposal(proposal) => {
+                vec![self.key(), self.state(), proposals::change(proposal), wearer::short(&proposal.spec.proposer)]
+            }
+            Self::Signal(signal) => {
+                vec![self.key(), self.state(), wearer::short(&signal.spec.source), signal.spec.payload.clone()]
+            }
         };
         words.iter().any(|word| word.to_lowercase().contains(text))
     }
@@ -72,6 +91,11 @@ pub fn all<'a>(picture: &'a Picture, panel: Panel, filter: &str) -> Vec<Item<'a>
             devices::all(&picture.nodes.all).into_iter().map(|(node, device)| Item::Device(node, device)).collect()
         }
         Panel::Events => picture.events().into_iter().map(Item::Event).collect(),
+        Panel::Agents => agent_rows(picture).into_iter().map(Item::Agent).collect(),
+        Panel::Proposals => proposals::waiting_first(&picture.proposals.all).into_iter().map(Item::Proposal).collect(),
+        Panel::Signals => {
+            strongest_first(&picture.signals.all, Timestamp::now()).into_iter().map(Item::Signal).collect()
+        }
     };
     if !filter.is_empty() {
         let filter = filter.to_lowercase();
@@ -80,12 +104,32 @@ pub fn all<'a>(picture: &'a Picture, panel: Panel, filter: &str) -> Vec<Item<'a>
     items
 }
 
+/// An agent is not Silent just because the cluster is.
+pub fn agent_rows(picture: &Picture) -> Vec<agents::Row<'_>> {
+    let at = if let Source::Old(at) = picture.agents.source { at } else { Timestamp::now() };
+    let are_known = picture.bindings.source.has_list();
+    agents::worst_first(&picture.agents.all, are_known.then_some(&picture.bindings.all), at)
+}
+
+/// The namespace of the rows of a panel, if the user may not list all.
+pub fn only(picture: &Picture, panel: Panel) -> Option<&str> {
+    match panel {
+        Panel::Agents => picture.agents.only.as_deref(),
+        Panel::Proposals => picture.proposals.only.as_deref(),
+        Panel::Signals => picture.signals.only.as_deref(),
+        Panel::Nodes | Panel::Hats | Panel::Devices | Panel::Events => None,
+    }
+}
+
 /// How current the rows of a panel are.
 pub const fn source(picture: &Picture, panel: Panel) -> &Source {
     match panel {
         Panel::Nodes | Panel::Devices => &picture.nodes.source,
         Panel::Hats => &picture.bindings.source,
         Panel::Events => &picture.records.source,
+        Panel::Agents => &picture.agents.source,
+        Panel::Proposals => &picture.proposals.source,
+        Panel::Signals => &picture.signals.source,
     }
 }
 
@@ -101,6 +145,18 @@ pub fn table(panel: Panel, items: &[Item<'_>], wide: bool, setting: &Setting) ->
                 _ => None,
             });
             devices::table(devices, wide)
+        }
+        Panel::Agents => {
+            let rows = items.iter().filter_map(|item| if let Item::Agent(row) = item { Some(row) } else { None });
+            agents::table(rows, wide, now)
+        }
+        Panel::Proposals => {
+            let rows = items.iter().filter_map(|item| if let Item::Proposal(row) = item { Some(*row) } else { None });
+            proposals::table(rows, wide, now)
+        }
+        Panel::Signals => {
+            let rows = items.iter().filter_map(|item| if let Item::Signal(row) = item { Some(*row) } else { None });
+            signals::table(rows, wide, now)
         }
         Panel::Events => {
             let events = items.iter().filter_map(|item| if let Item::Event(event) = item { Some(event) } else { None });

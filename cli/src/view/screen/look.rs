@@ -11,7 +11,7 @@ use crate::view::table::Part;
 /// Number of rows that Page Up and Page Down move by.
 const PAGE: usize = 10;
 
-const KEYS: &str = " q quit   Tab panel   arrows move   Enter details   / find   ? help";
+const KEYS: &str = " q quit   Tab panel   5 agents   arrows move   Enter details   / find   ? help";
 
 const HELP: &str = "\
 Keys
@@ -20,6 +20,7 @@ Keys
   Home, End            move to the first or last row
   Tab, Shift-Tab       go to the next or previous panel
   1 2 3 4              go to NODES, HATS, DEVICES, EVENTS
+  5 6 7                go to AGENTS, PROPOSALS, SIGNALS
   Enter                show a row in detail, and the commands for it
   /                    find: show only rows that contain a text
   Esc                  go back, and show all rows again
@@ -136,7 +137,7 @@ impl Look {
         match code {
             KeyCode::Tab => self.panel = self.panel.step(1),
             KeyCode::BackTab => self.panel = self.panel.step(Panel::ALL.len() - 1),
-            KeyCode::Char(digit @ '1'..='4') => self.panel = Panel::ALL[digit as usize - '1' as usize],
+            KeyCode::Char(digit @ '1'..='7') => self.panel = Panel::ALL[digit as usize - '1' as usize],
             KeyCode::Char('/') => self.mode = Mode::Find,
             KeyCode::Char('?') => self.mode = Mode::Help,
             KeyCode::Enter => self.mode = Mode::Details,

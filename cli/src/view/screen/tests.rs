@@ -2,7 +2,7 @@
 
 #![expect(clippy::needless_pass_by_value, reason = "callers pass the result of `json!`")]
 
-use hatrack_api::{ClusterNode, HatBinding, HatSwap};
+use hatrack_api::{Agent, ClusterNode, HatBinding, HatSwap, Pheromone, Proposal};
 use k8s_openapi::jiff::Timestamp;
 use k8s_openapi::jiff::tz::TimeZone;
 use proptest::prelude::*;
@@ -193,6 +193,32 @@ fn keys_open_panels_details_and_help() {
     press(&mut look, &picture, &[KeyCode::Esc, KeyCode::BackTab, KeyCode::Char('/')]);
     press(&mut look, &picture, &"GPU-1".chars().map(KeyCode::Char).collect::<Vec<_>>());
     assert_screen("find", &picture, &look, (80, 24));
+}
+
+#[test]
+fn the_second_screen_has_agents_proposals_and_signals() {
+    fn one<K: serde::de::DeserializeOwned>(name: &str, spec: Value, status: Value) -> Change<K> {
+        let object = json!({"metadata": {"name": name, "namespace": "lab"}, "spec": spec, "status": status});
+        Change::All(vec![serde_json::from_value(object).unwrap()])
+    }
+    let (mut picture, mut look) = (picture(), Look::default());
+    let health = json!({"state": "Slow", "checkedAt": "2026-01-31T14:02:00Z", "periodSeconds": 60, "latencyMillis": 7000, "message": "busy"});
+    picture.apply::<Agent>(one("ada", json!({"umwelt": "helpers"}), json!({"health": health})), now());
+    let target = json!({"apiVersion": "apps/v1", "resource": "deployments", "name": "web"});
+    let spec = json!({"proposer": "ada", "target": target, "action": "Patch", "patch": r#"{"spec": {"replicas": 3}}"#, "rationale": "a\u{1b}[2J"});
+    let status = json!({"phase": "Pending", "risk": 70, "message": "waits for the approval of a person", "counted": false, "observedGeneration": 1});
+    picture.apply::<Proposal>(one("web-x7k2p", spec, status), now());
+    picture.apply::<Pheromone>(
+        one("a", json!({"type": "WARNING", "source": "ada", "payload": "hub 3\ndrops phones"}), Value::Null),
+        now(),
+    );
+    picture.limit::<Pheromone>(Some("lab".to_owned()));
+    // The health is then that of this time, and not of the clock.
+    picture.lose(now(), &anyhow::anyhow!("failed to reach the API server"));
+    press(&mut look, &picture, &[KeyCode::Char('5')]);
+    assert_screen("agents", &picture, &look, (100, 24));
+    press(&mut look, &picture, &[KeyCode::Tab, KeyCode::Enter]);
+    assert_screen("details-proposal", &picture, &look, (80, 24));
 }
 
 #[test]

@@ -12,6 +12,7 @@ mod operator_nodes;
 mod order;
 mod policy;
 mod records;
+mod society;
 mod trust_domain;
 mod type_checks;
 mod verdicts;

@@ -1,0 +1,36 @@
+//! Creates the claim of a Memory, and keeps or deletes it when the owner is gone.
+
+use hatrack_api::Agent;
+use hatrack_api::memory::{Memory, MemoryPhase};
+use hatrack_service::log::chain;
+use hatrack_society::memory::{Found, claim, decide};
+use hatrack_society::status_message;
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use serde_json::json;
+
+use super::writer::{Problem, Writer, is_ours};
+
+pub async fn reconcile(writer: &Writer, namespace: &str, name: &str) -> Result<(), Problem> {
+    let memory = writer.get::<Memory>(namespace, name).await?;
+    let Some(memory) = memory.filter(|memory| memory.metadata.deletion_timestamp.is_none()) else { return Ok(()) };
+    let existing = writer.get::<PersistentVolumeClaim>(namespace, name).await?;
+    let owner = writer.get::<Agent>(namespace, &memory.spec.owner).await?;
+    let found = Found { owner: owner.is_some(), claim: existing.as_ref().is_some_and(is_ours) };
+    let mut status = decide(&memory, found, Timestamp::now());
+    let written = match status.phase {
+        MemoryPhase::Pending => Ok(()),
+        MemoryPhase::Forgotten => writer.delete(&memory, existing.as_ref()).await,
+        MemoryPhase::Owned | MemoryPhase::Retained | MemoryPhase::Composting => {
+            writer.apply(&memory, existing.as_ref(), claim(&memory)).await.map(drop)
+        }
+    };
+    status.problem = written.as_ref().err().map(|problem| status_message(&chain(problem)));
+    if memory.status.as_ref() != Some(&status) {
+        // Null removes a field.
+        let mut fields = json!(status);
+        (fields["problem"], fields["compostingSince"]) = (json!(status.problem), json!(status.composting_since));
+        writer.set_status(&memory, fields).await?;
+    }
+    written
+}
