@@ -114,7 +114,10 @@ fn each_end_has_its_reason(cast: &Cast) {
     for (change, reason) in [
         (&*format!("configmap/scout --patch-file {}", file.display()), "change it in Git"),
         (r#"configmaps/none --patch {"data":{"a":"b"}}"#, "the target does not exist"),
-        (r#"deployments.apps/web --patch {"spec":{"replica":2}}"#, "unknown field"),
+        (
+            r#"deployments.apps/web --patch {"spec":{"replica":2}}"#,
+            "the patch is invalid: strict decoding error: unknown field",
+        ),
     ] {
         let name = cast.approved(change);
         applier.gets(APPLY, 1, reason);
@@ -178,6 +181,10 @@ fn agent_signals_and_proposes_by_mcp(cast: &Cast) {
         "is proposed",
     );
     until("look", json!({"what": "proposals", "name": made.split(' ').next()}), "approval of a person");
+    cast.lab.admin.does("kubectl create clusterrole wears --verb * --resource hats,hatpolicies,hatbindings");
+    cast.lab.admin.does("kubectl create clusterrolebinding wears --clusterrole wears --serviceaccount lab:scout");
+    cast.scout.until("kubectl auth can-i list hats", "yes");
+    until("whoami", json!({}), "may ask for: observer, scaler\n");
     drop(input);
     assert!(server.wait().unwrap().success());
     cast.scout.create(

@@ -27,12 +27,16 @@ async fn hats_work_without_the_new_kinds_and_no_unknown_umwelt_admits() {
     admin.does("kubectl create namespace lab");
     admin.bind("observer", "early");
     admin.until("hatrack why observer-early", "Active");
-    admin.gets("hatrack hats", 0, "observer");
-    admin.does("hatrack plan");
+    admin.does("kubectl create serviceaccount viewer");
+    admin.does("kubectl create clusterrole viewer --verb get,list,watch --resource clusternodes,hats,hatbindings,hatpolicies,hatswaps");
+    admin.does("kubectl create clusterrolebinding viewer --clusterrole viewer --serviceaccount lab:viewer");
+    let viewer = lab.account("viewer");
+    viewer.until("hatrack hats", "lab/early");
+    viewer.does("hatrack plan");
     admin.gets("hatrack agents", 2, "k8s/crds");
     let shown = lab.plane.folder().join("top");
     let _top = hatrack_testbed::Program::start(
-        admin.command("hatrack top --plain").stdout(std::fs::File::create(&shown).unwrap()),
+        viewer.command("hatrack top --plain").stdout(std::fs::File::create(&shown).unwrap()),
     );
     admin.until(&format!("cat {}", shown.display()), "1 hat worn");
 
@@ -48,6 +52,8 @@ async fn hats_work_without_the_new_kinds_and_no_unknown_umwelt_admits() {
         json!({"hat": "observer", "wearer": {"spiffeID": "spiffe://cluster.local/people/ada"}}),
     );
     admin.sees("hatbinding person observer-early", ".items[*].status.phase", "Active Active");
+
+    viewer.gets("hatrack plan", 0, "you may not list Agents and Umwelts");
 
     lab.install("rbac").await;
     operator.ready().await;

@@ -56,6 +56,7 @@ impl Kubernetes {
         self.api_of(target)
             .patch(&target.name, &params.validation_strict(), &Patch::Merge(patch))
             .await
+            .map_err(without_object)
             .map_err(failed("patch the target"))
     }
 
@@ -64,4 +65,20 @@ impl Kubernetes {
             DeleteParams::background().preconditions(Preconditions { uid: target.uid.clone(), resource_version: None });
         delete(&self.api_of(target), &target.name, &params, "delete the target").await.map(drop)
     }
+}
+
+/// The API server quotes the whole patched object before it says why it cannot decode it. Readers of the result may not be allowed to see that.
+fn without_object(mut error: kube::Error) -> kube::Error {
+    if let kube::Error::Api(status) = &mut error
+        && let Some((_, quoted)) = status.message.split_once("patch: Invalid value: \"")
+    {
+        let mut rest = quoted.chars();
+        while let Some(c) = rest.next().filter(|c| *c != '"') {
+            if c == '\\' {
+                rest.next();
+            }
+        }
+        status.message = format!("the patch is invalid{}", rest.as_str());
+    }
+    error
 }
