@@ -23,6 +23,19 @@ pub fn operator(folder: &Path, kubeconfig: &Path) -> Program {
     start("hatrack-operator", folder, &text)
 }
 
+/// Starts an operator that keeps the lead on a busy host, for tests in which no other takes over from a dead one.
+pub fn patient_operator(folder: &Path, kubeconfig: &Path) -> Program {
+    let text = format!(
+        "listen = \"127.0.0.1:0\"\n\
+         [api]\nrequest-timeout = \"1m\"\nkubeconfig = \"{}\"\n\
+         [leader]\ndeadline = \"5m\"\nduration = \"6m\"\n\
+         [requests]\ntext = \"200ms\"\nset-aside = \"500ms\"\n\
+         [backoff]\nmax = \"1s\"\n",
+        kubeconfig.display()
+    );
+    start("hatrack-operator", folder, &text)
+}
+
 /// Starts the agent of the machine below `root`, which has no service manager. After an outage it comes back later than the operator.
 pub fn agent(folder: &Path, name: &str, root: &Path, kubeconfig: &Path) -> Program {
     let text = format!(

@@ -69,7 +69,7 @@ impl Lab {
     }
 
     pub fn operator(&self) -> Program {
-        programs::operator(self.plane.folder(), &self.kubeconfig("society:operator"))
+        programs::patient_operator(self.plane.folder(), &self.kubeconfig("society:operator"))
     }
 
     /// A service account of `lab`, with a token from the API server.

@@ -203,6 +203,7 @@ async fn nothing_is_approved_or_applied_without_operator_list_or_policy() {
     let first = cast.scale(2);
     cast.says(&first, "phase: Approved");
     operator.stop().await;
+    lab.admin.does("kubectl delete lease hatrack.operator -n society-system");
     let second = cast.scale(3);
     ada.does(&format!("hatrack proposal review {first} --reject"));
     applier.gets(APPLY, 1, "has not seen its last review");
@@ -215,7 +216,8 @@ async fn nothing_is_approved_or_applied_without_operator_list_or_policy() {
     let rest = Matcher::path("continue=rest");
     proxy.delay(rest.clone(), Duration::from_secs(1));
     proxy.answer(Matcher::new(Method::GET, "v1alpha1/proposals"), Response::new(StatusCode::OK, page.to_string()), 1);
-    let operator = programs::operator(lab.plane.folder(), &lab.plane.kubeconfig_via(proxy.url(), &identity).unwrap());
+    let operator =
+        programs::patient_operator(lab.plane.folder(), &lab.plane.kubeconfig_via(proxy.url(), &identity).unwrap());
     soon("the second page", proxy.received(&rest, 1)).await;
     cast.says(&second, "phase: Approved");
     assert_eq!(ada.get(&format!("proposal {second}"))["status"]["risk"], 25, "the first page alone gives 10");
