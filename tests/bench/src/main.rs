@@ -76,7 +76,7 @@ async fn main() -> ExitCode {
     let mut table = Table::default();
     let measured = async {
         for topic in if topics.is_empty() { Topic::value_variants() } else { &topics } {
-            measure(&mut table, *topic).await?;
+            Box::pin(measure(&mut table, *topic)).await?;
         }
         anyhow::Ok(())
     };
@@ -103,7 +103,7 @@ async fn measure(table: &mut Table, topic: Topic) -> Result<()> {
             Ok(())
         }
         Topic::Load => load::measure(table, &*plane().await?).await,
-        Topic::Signals => Box::pin(signals::measure(table, &*plane().await?)).await,
+        Topic::Signals => signals::measure(table, &*plane().await?).await,
         Topic::Top => top::measure(table, &*plane().await?).await,
     }
 }
