@@ -50,10 +50,12 @@
           hatrack
           hatrack-agent
           hatrack-fleet
+          hatrack-image
           hatrack-init
           hatrack-install
           hatrack-keeper
           hatrack-operator
+          hatrack-operator-image
           ;
         inherit installer;
         default = pkgs.hatrack;

@@ -26,6 +26,14 @@ final: _prev: {
     description = "Updates, network installation and power for the hosts of a hatrack flake";
   };
 
+  hatrack-operator-image = final.callPackage ./image.nix { program = final.hatrack-operator; };
+
+  # With a shell, for agents that are scripts.
+  hatrack-image = final.callPackage ./image.nix {
+    program = final.hatrack;
+    tools = [ final.busybox ];
+  };
+
   hatrack-init = final.callPackage ./init.nix { };
   hatrack-install = final.callPackage ./install.nix { };
 }

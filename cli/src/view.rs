@@ -1,6 +1,7 @@
 //! Formats data for people.
 
 pub mod age;
+pub mod agents;
 pub mod amount;
 pub mod bindings;
 pub mod changes;
@@ -14,8 +15,10 @@ pub mod ops;
 pub mod order;
 pub mod phones;
 pub mod picture;
+pub mod proposals;
 pub mod resources;
 pub mod screen;
+pub mod signals;
 pub mod table;
 pub mod tokens;
 pub mod transitions;

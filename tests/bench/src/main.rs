@@ -17,6 +17,7 @@ mod registration;
 mod repair;
 mod sample;
 mod scheduler;
+mod signals;
 mod society;
 mod table;
 mod top;
@@ -72,6 +73,8 @@ enum Topic {
     Top,
     /// An update of eight stand-in workers, four at a time and one after the other
     Update,
+    /// Memory and answers with up to 10,000 signals in a namespace, beside kubectl
+    Signals,
 }
 
 #[tokio::main]
@@ -80,7 +83,7 @@ async fn main() -> ExitCode {
     let mut table = Table::default();
     let measured = async {
         for topic in if topics.is_empty() { Topic::value_variants() } else { &topics } {
-            measure(&mut table, *topic).await?;
+            Box::pin(measure(&mut table, *topic)).await?;
         }
         anyhow::Ok(())
     };
@@ -109,6 +112,7 @@ async fn measure(table: &mut Table, topic: Topic) -> Result<()> {
         }
         Topic::Update => update::measure(table).await,
         Topic::Load => load::measure(table, &*plane().await?).await,
+        Topic::Signals => signals::measure(table, &*plane().await?).await,
         Topic::Top => top::measure(table, &*plane().await?).await,
     }
 }
