@@ -14,6 +14,7 @@ use crate::cluster::copies::Copies;
 use crate::cluster::kind::Namespaced;
 use crate::cluster::kubernetes::{self, Kubernetes};
 use crate::cluster::watch::{Change, Watch};
+use crate::ops::held_here;
 use crate::view::picture::{Picture, Pictured};
 
 /// How often the picture is saved.
@@ -42,7 +43,7 @@ pub struct Live {
     receiver: mpsc::Receiver<Message>,
     /// The watches. They end with this value.
     watches: JoinSet<()>,
-    /// Asks the API server whether it is there.
+    /// Asks the API server whether it is there, and this machine for its held requests.
     _contact: JoinSet<()>,
     copies: Copies,
     save_at: Instant,
@@ -58,6 +59,7 @@ impl Live {
             Cluster::Folder(_) => Copies::default(),
             Cluster::Kubernetes(kubernetes) => {
                 contact.spawn(keep_contact(kubernetes.impatient()?, sender.clone()));
+                contact.spawn(follow_held(sender.clone()));
                 recall(&mut picture, &kubernetes.copies);
                 kubernetes.copies.clone()
             }
@@ -224,6 +226,18 @@ async fn forward<K: Pictured>(
             picture.apply(change, Timestamp::now());
         };
         changes.send(Message::Change(Box::new(apply))).await.ok()?;
+    }
+}
+
+/// Passes on the held requests of this machine, if it takes orders.
+async fn follow_held(messages: mpsc::Sender<Message>) {
+    while let Some(held) = held_here().await.transpose() {
+        let show =
+            |picture: &mut Picture| (picture.is_held_unknown, picture.held) = (held.is_err(), held.unwrap_or_default());
+        if messages.send(Message::Change(Box::new(show))).await.is_err() {
+            return;
+        }
+        sleep(CONTACT_INTERVAL).await;
     }
 }
 

@@ -6,13 +6,17 @@ pub mod ssh;
 mod ssh_agent;
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use hatrack_ops::config::{Config, FILE};
 use hatrack_ops::protocol::Held;
 
 use self::route::Route;
 use crate::errors::CommandError;
+
+/// How long a list waits for the held requests.
+const GLANCE: Duration = Duration::from_secs(10);
 
 /// The configuration of this machine; `None` if it takes no orders.
 pub fn config() -> Result<Option<Config>> {
@@ -26,7 +30,8 @@ pub fn config() -> Result<Option<Config>> {
 /// The requests that wait for a person on this machine, the oldest first. `None`: this machine takes no orders. An error: it cannot be told.
 pub async fn held_here() -> Result<Option<Vec<Held>>> {
     let Some(config) = config()? else { return Ok(None) };
-    Ok(Some(Route::local(config).status().await?.held))
+    let status = tokio::time::timeout(GLANCE, Route::local(config).status()).await;
+    Ok(Some(status.ok().context("hatrack-apply does not answer")??.held))
 }
 
 /// The error of a machine without a configuration.

@@ -14,6 +14,7 @@ use crate::cluster::Cluster;
 use crate::cluster::kubernetes::Kubernetes;
 use crate::exit::Exit;
 use crate::hints::cluster_options;
+use crate::ops::held_here;
 use crate::output::Printer;
 use crate::view::proposals;
 use crate::view::table::clean;
@@ -28,10 +29,19 @@ pub async fn run(options: &Proposals, printer: &Printer) -> anyhow::Result<Exit>
     let now = Timestamp::now();
     let (Some(_), [proposal], Format::Table | Format::Wide) = (&options.name, found.as_slice(), options.output.output)
     else {
+        let held = held_here().await.unwrap_or_else(|error| {
+            printer.note(&clean(&format!("the held requests of this machine are unknown: {error:#}")));
+            None
+        });
         list::print(&found, &options.output, printer, |wide| {
-            proposals::table(proposals::waiting_first(&found), wide, now)
+            proposals::table(held.iter().flatten(), proposals::waiting_first(&found), wide, now)
         })?;
         printer.message(&proposals::summary(&found));
+        if held.is_some_and(|held| !held.is_empty()) {
+            printer.hint(
+                "this machine holds requests for operations: `hatrack op sign NAME`, or `hatrack op refuse NAME`",
+            );
+        }
         return Ok(Exit::Success);
     };
     printer.data(&proposals::report(proposal, now))?;

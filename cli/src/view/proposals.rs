@@ -3,6 +3,8 @@
 use std::cmp::Reverse;
 
 use hatrack_api::proposal::{Proposal, ProposalPhase};
+use hatrack_ops::protocol::Held;
+use hatrack_ops::values::Words;
 use hatrack_society::{gate, risk};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
@@ -10,9 +12,12 @@ use serde_json::Value;
 use similar::TextDiff;
 
 use super::table::{Cell, Column, Table, clean};
-use super::{age, wearer};
+use super::{age, ops, wearer};
 use crate::output::lines;
 use crate::output::style::{self, paint};
+
+/// In the place of the phase, for a request of `hatrack op`.
+pub const HELD: &str = "Held";
 
 pub fn phase(proposal: &Proposal) -> ProposalPhase {
     proposal.status.as_ref().map(|status| status.phase).unwrap_or_default()
@@ -51,7 +56,13 @@ pub fn waiting_first(proposals: &[Proposal]) -> Vec<&Proposal> {
     sorted
 }
 
-pub fn table<'a>(proposals: impl IntoIterator<Item = &'a Proposal>, wide: bool, now: Timestamp) -> Table {
+/// Held requests of `hatrack op` wait for a person too, and come first.
+pub fn table<'a>(
+    held: impl IntoIterator<Item = &'a Held>,
+    proposals: impl IntoIterator<Item = &'a Proposal>,
+    wide: bool,
+    now: Timestamp,
+) -> Table {
     let mut table = Table::new([
         Column::text("NAMESPACE").spare(2),
         Column::text("NAME"),
@@ -66,6 +77,23 @@ pub fn table<'a>(proposals: impl IntoIterator<Item = &'a Proposal>, wide: bool, 
         Column::text("REVIEWS").cut_to(16).spare(7).free(),
         Column::text("PATCH").cut_to(16).spare(6).free(),
     ]);
+    for Held { id, scope, asker, why, note, since, .. } in held {
+        let none = || Cell::optional(None::<String>);
+        table.row([
+            none(),
+            Cell::plain(ops::short(id)),
+            Cell::new(HELD, style::WARNING),
+            none(),
+            Cell::plain(scope.as_str()),
+            Cell::plain(asker),
+            Cell::plain(age::between(now.min(*since), now)),
+            none(),
+            Cell::optional(note.as_ref().map(Words::as_str)),
+            Cell::optional(wide.then_some(why.as_str())),
+            none(),
+            none(),
+        ]);
+    }
     for proposal in proposals {
         let (spec, phase) = (&proposal.spec, phase(proposal));
         let style = match phase {
@@ -108,7 +136,7 @@ fn reviews(proposal: &Proposal) -> String {
 
 /// One proposal, with nothing cut.
 pub fn report(proposal: &Proposal, now: Timestamp) -> String {
-    let mut facts = table([proposal], true, now).facts();
+    let mut facts = table([], [proposal], true, now).facts();
     facts.extend(proposal.status.as_ref().and_then(|status| Some(("APPLIER", clean(&status.result.as_ref()?.by)))));
     lines(
         facts

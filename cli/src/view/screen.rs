@@ -130,7 +130,9 @@ impl Painter<'_> {
         };
         let only =
             items::only(self.picture, panel).map(|namespace| format!(" in {}", clean(namespace))).unwrap_or_default();
-        let title = format!("{line}{}{only}{note}", panel.title());
+        let is_partial = panel == Panel::Proposals && self.picture.is_held_unknown;
+        let partial = if is_partial { "; held requests unknown" } else { "" };
+        let title = format!("{line}{}{only}{note}{partial}", panel.title());
         let rest = usize::from(width).saturating_sub(title.chars().count());
         title + &line.repeat(rest)
     }
@@ -185,7 +187,7 @@ fn headline(picture: &Picture, now: Timestamp, zone: &TimeZone) -> Vec<Part> {
     let (worn, waiting) = (count(Phase::is_worn), count(|phase| phase == Phase::Pending));
     let hats = if worn == 1 { "hat" } else { "hats" };
     let requests = if waiting == 1 { "request waits" } else { "requests wait" };
-    let to_review = proposals::to_review(&picture.proposals.all);
+    let to_review = proposals::to_review(&picture.proposals.all) + picture.held.len();
     let alarm = |is_alarming| if is_alarming { style::WARNING } else { style::PLAIN };
     vec![
         (format!(" {name}   "), style::HEADING),

@@ -14,6 +14,17 @@ const OBJECTS: &str = r#"
 "#;
 
 #[tokio::test]
+async fn held_requests_are_listed_with_the_proposals() {
+    let plane = ControlPlane::with_hatrack().await.unwrap();
+    let site = site("control-1").await;
+    let admin = site.with("KUBECONFIG", plane.kubeconfig_for(&plane.admin_identity().unwrap()).unwrap());
+    admin.says("hatrack proposals", 0, "the held requests of this machine are unknown").await;
+    let _programs = (site.start("apply").await, site.start("keep").await);
+    site.says("otto op ask risky:a --why x", 1, "Held for a person").await;
+    admin.ok("hatrack proposals | grep 'Held .*risky:a .*persona:otto'").await;
+}
+
+#[tokio::test]
 async fn drain_uncordon_and_token_act_verify_and_undo() {
     let plane = ControlPlane::private(Options { audit: false, ..Options::default() }).await.unwrap();
     plane.install(concat!(env!("CARGO_MANIFEST_DIR"), "/../k8s/crds").as_ref()).await.unwrap();

@@ -25,13 +25,19 @@ pub fn of(item: &Item<'_>, option: &str, now: Timestamp) -> Vec<Part> {
         Item::Event(event) => event_details(event),
         Item::Agent(row) => (facts(item, agents::table([row], true, now)), agent_commands(&item.key())),
         Item::Proposal(proposal) => {
-            (facts(item, proposals::table([*proposal], true, now)), proposal_commands(&item.key()))
+            (facts(item, proposals::table([], [*proposal], true, now)), proposal_commands(&item.key()))
+        }
+        Item::Held(held) => {
+            let commands = ["sign", "refuse"].map(|verb| format!("op {verb} {}", held.id));
+            (facts(item, proposals::table([*held], [], true, now)), commands.into())
         }
         Item::Signal(signal) => {
             let command = format!("signals -n {} --type {}", signal.namespace().unwrap_or_default(), signal.spec.type_);
             (facts(item, signals::table([*signal], true, now)), vec![command])
         }
     };
+    // `hatrack op` needs no cluster.
+    let option = if let Item::Held(_) = item { "" } else { option };
     text.0.push((String::new(), style::PLAIN));
     text.heading("Commands");
     for command in commands {

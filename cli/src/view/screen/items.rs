@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use hatrack_api::cluster_node::Device;
 use hatrack_api::{ClusterNode, HatBinding, Pheromone, Proposal};
+use hatrack_ops::protocol::Held;
 use hatrack_society::signals::strongest_first;
 use k8s_openapi::jiff::Timestamp;
 use k8s_openapi::jiff::tz::TimeZone;
@@ -25,6 +26,7 @@ pub enum Item<'a> {
     Event(Event),
     Agent(agents::Row<'a>),
     Proposal(&'a Proposal),
+    Held(&'a Held),
     Signal(&'a Pheromone),
 }
 
@@ -38,6 +40,7 @@ impl Item<'_> {
             Self::Event(event) => format!("{} {}", event.at, event.about),
             Self::Agent(row) => row.agent.key(),
             Self::Proposal(proposal) => proposal.key(),
+            Self::Held(held) => held.id.to_string(),
             Self::Signal(signal) => signal.key(),
         }
     }
@@ -50,6 +53,7 @@ impl Item<'_> {
             Self::Event(_) => String::new(),
             Self::Agent(row) => row.health.to_string(),
             Self::Proposal(proposal) => proposals::phase(proposal).to_string(),
+            Self::Held(_) => proposals::HELD.to_owned(),
             Self::Signal(signal) => signal.spec.type_.clone(),
         }
     }
@@ -74,6 +78,7 @@ impl Item<'_> {
             Self::Proposal(proposal) => {
                 vec![self.key(), self.state(), proposals::change(proposal), wearer::short(&proposal.spec.proposer)]
             }
+            Self::Held(held) => vec![self.key(), self.state(), held.scope.to_string(), held.asker.clone()],
             Self::Signal(signal) => {
                 vec![self.key(), self.state(), wearer::short(&signal.spec.source), signal.spec.payload.clone()]
             }
@@ -92,7 +97,10 @@ pub fn all<'a>(picture: &'a Picture, panel: Panel, filter: &str) -> Vec<Item<'a>
         }
         Panel::Events => picture.events().into_iter().map(Item::Event).collect(),
         Panel::Agents => agent_rows(picture).into_iter().map(Item::Agent).collect(),
-        Panel::Proposals => proposals::waiting_first(&picture.proposals.all).into_iter().map(Item::Proposal).collect(),
+        Panel::Proposals => {
+            let proposals = proposals::waiting_first(&picture.proposals.all).into_iter().map(Item::Proposal);
+            picture.held.iter().map(Item::Held).chain(proposals).collect()
+        }
         Panel::Signals => {
             strongest_first(&picture.signals.all, Timestamp::now()).into_iter().map(Item::Signal).collect()
         }
@@ -152,7 +160,8 @@ pub fn table(panel: Panel, items: &[Item<'_>], wide: bool, setting: &Setting) ->
         }
         Panel::Proposals => {
             let rows = items.iter().filter_map(|item| if let Item::Proposal(row) = item { Some(*row) } else { None });
-            proposals::table(rows, wide, now)
+            let held = items.iter().filter_map(|item| if let Item::Held(row) = item { Some(*row) } else { None });
+            proposals::table(held, rows, wide, now)
         }
         Panel::Signals => {
             let rows = items.iter().filter_map(|item| if let Item::Signal(row) = item { Some(*row) } else { None });

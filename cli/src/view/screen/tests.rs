@@ -219,6 +219,13 @@ fn the_second_screen_has_agents_proposals_and_signals() {
     assert_screen("agents", &picture, &look, (100, 24));
     press(&mut look, &picture, &[KeyCode::Tab, KeyCode::Enter]);
     assert_screen("details-proposal", &picture, &look, (80, 24));
+
+    let held = json!({"id": "7f3a9c0e5b1d4a62", "scope": "reboot:now", "asker": "persona:otto", "why": "it hangs",
+        "note": "require-manual: reboot:*", "since": now(), "line": 2});
+    picture.held.push(serde_json::from_value(held).unwrap());
+    let mut look = Look::default();
+    press(&mut look, &picture, &[KeyCode::Char('6')]);
+    assert_screen("held", &picture, &look, (100, 10));
 }
 
 #[test]
