@@ -129,6 +129,9 @@ lib.filterAttrs (name: _: !isBeyond name) (
   // machines
   // evaluated
   // texts
+  // lib.optionalAttrs (system == "x86_64-linux") {
+    inherit (inputs.self.packages.${system}) installer;
+  }
   // {
     inherit
       advisories
