@@ -100,6 +100,8 @@ async fn a_new_system_becomes_the_boot_default_only_if_the_machine_is_as_good_as
     );
     desk.declare(&name, &json!({}));
     let update = async |system, boot_hash| {
+        // Ready may still be that of the time before the agent was away.
+        machine.run("until curl --silent --fail 127.0.0.1:9470/readyz; do sleep 1; done").await.unwrap();
         soon("Ready", async {
             while !rack.is_ready(&name).await {
                 sleep(Duration::from_millis(500)).await;
