@@ -154,6 +154,15 @@ impl Fleet {
         steps
     }
 
+    async fn suffer_everything(&self) {
+        for step in 0..self.suffer(None).await {
+            for fault in FAULTS {
+                let _case = Case(step, fault);
+                self.suffer(Some((step, fault))).await;
+            }
+        }
+    }
+
     async fn go_on(&self, world: &World) {
         world.expire();
         sleep(TIMING.pause).await;
@@ -170,12 +179,12 @@ async fn roll<'a>(world: &'a World, plan: &'a Plan) -> BTreeMap<&'a str, Outcome
 }
 
 /// Names the case that has failed.
-struct Case(u64, Option<(usize, Fault)>);
+struct Case(usize, Fault);
 
 impl Drop for Case {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            eprintln!("repeat with HATRACK_SEED={}; step and fault: {:?}", self.0, self.1);
+            eprintln!("at step {}: {:?}", self.0, self.1);
         }
     }
 }
@@ -184,14 +193,21 @@ impl Drop for Case {
 async fn the_invariants_of_an_update_hold_with_each_fault_at_each_step() {
     let seeds = std::env::var("HATRACK_SEED").map_or(0..=3, |seed| seed.parse().map(|seed| seed..=seed).unwrap());
     for seed in seeds {
-        let (fleet, mut case) = (Fleet::random(seed), Case(seed, None));
-        for step in 0..fleet.suffer(None).await {
-            for fault in FAULTS {
-                case.1 = Some((step, fault));
-                fleet.suffer(case.1).await;
-            }
-        }
+        eprintln!("HATRACK_SEED={seed}");
+        Fleet::random(seed).suffer_everything().await;
     }
+}
+
+/// Only with three does the API outlive a server, so that another could be begun.
+#[tokio::test(start_paused = true)]
+async fn the_invariants_hold_for_three_servers() {
+    Fleet::of(&[SERVER; 3]).suffer_everything().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_invariants_hold_while_a_silent_machine_goes_back_and_others_wait() {
+    let classes = [&[SERVER][..], &["worker"; 7]].concat();
+    Fleet { flaw: Some(("c".into(), Flaw::NoSsh)), ..Fleet::of(&classes) }.suffer(None).await;
 }
 
 #[tokio::test(start_paused = true)]

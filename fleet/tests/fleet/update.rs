@@ -34,6 +34,7 @@ async fn a_cluster_is_updated_and_each_fault_stops_the_run() {
     a_refused_drain_changes_nothing(desk).await;
     a_missing_device_brings_the_old_system_back(desk).await;
     the_next_run_continues_the_trial_of_a_killed_one(desk).await;
+    a_terminal_keeps_only_the_results(desk).await;
     the_cordon_of_a_person_stays(desk).await;
     a_running_node_is_neither_switched_off_nor_installed(desk).await;
 }
@@ -105,6 +106,17 @@ async fn the_next_run_continues_the_trial_of_a_killed_one(desk: &Desk) {
     desk.fleet(UPDATE).ends(0, "gpu-1  continues its trial").await;
     assert_eq!((&*calls(desk), &*cordons(desk).await), ("gpu-1 begin, gpu-1 keep, gpu-2 begin, gpu-2 keep", ""));
     desk.fleet("update").ends(0, "Up to date: control-1, gpu-1, gpu-2").await;
+}
+
+async fn a_terminal_keeps_only_the_results(desk: &Desk) {
+    const ERASE_LINE: &str = "\u{1b}[2K";
+    desk.set_system("gpu-2", "third", "first");
+    let update = format!("stty cols 80 rows 24; '{}' {UPDATE}", env!("CARGO_BIN_EXE_hatrack-fleet"));
+    let drawn =
+        desk.shell(&format!("TERM=xterm script --quiet --return --command \"{update}\" /dev/null </dev/null")).await;
+    assert!(drawn.contains("s gpu-2: on trial: "), "{drawn:?}");
+    let left: Vec<_> = drawn.lines().filter_map(|line| line.rsplit(ERASE_LINE).next()).map(str::trim).collect();
+    assert!(left.ends_with(&["gpu-2: copied", "gpu-2: updated", "", "Updated 1 of 1 machine."]), "{drawn:?}");
 }
 
 async fn the_cordon_of_a_person_stays(desk: &Desk) {
