@@ -245,11 +245,19 @@ pub struct Nats {
     pub certificate_authority: Option<PathBuf>,
     /// Timeout of a request.
     pub timeout: Period,
+    /// How long records wait for a stream that has disappeared. Then only current subscribers receive them.
+    pub stream_grace: Period,
 }
 
 impl Default for Nats {
     fn default() -> Self {
-        Self { url: None, credentials: None, certificate_authority: None, timeout: Period::from_secs(5) }
+        Self {
+            url: None,
+            credentials: None,
+            certificate_authority: None,
+            timeout: Period::from_secs(5),
+            stream_grace: Period::from_secs(600),
+        }
     }
 }
 

@@ -3,7 +3,8 @@
 //! Each connection starts by looking for a stream that holds the subject and reading the ids in it. A message whose acknowledgement was lost is
 //! therefore not sent twice, even after a long outage: the server itself remembers ids only for its `duplicate_window`.
 //!
-//! Without a stream, an echo that is sent after the message confirms that the server has received both.
+//! Without a stream, an echo that is sent after the message confirms that the server has received both. Such messages are lost to a stream
+//! that comes later, so records wait for a while when a stream has disappeared: changing its retention means deleting and creating it.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -22,7 +23,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde::Deserialize;
 use serde_json::json;
 use time::OffsetDateTime;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::channel::{BoxError, Channel, Outcome};
 use crate::config::{self, Config};
@@ -40,6 +41,14 @@ const NO_JETSTREAM: [ErrorCode; 2] = [ErrorCode::JETSTREAM_NOT_ENABLED, ErrorCod
 pub struct Nats {
     config: config::Nats,
     connection: Option<Connection>,
+    last_stream: Option<LastStream>,
+}
+
+/// The stream that the last connection found.
+struct LastStream {
+    name: String,
+    subject: String,
+    missed_since: Option<Instant>,
 }
 
 /// Why a record was not announced.
@@ -56,6 +65,8 @@ enum NatsError {
         "the stream `{0}` has the retention `workqueue`, which is not supported: delete it and create it again with `--retention limits`"
     )]
     WorkQueue(String),
+    #[error("the stream `{0}` is gone: records wait up to {1:?} (`nats.stream-grace`) for a new stream of the subject")]
+    StreamGone(String, Duration),
     #[error("failed to read the messages in the stream")]
     ReadBack(#[source] async_nats::Error),
     #[error("failed to send a message to the NATS server")]
@@ -70,14 +81,48 @@ impl Nats {
     /// `None` if the configuration names no server.
     pub fn new(config: &Config) -> Option<Self> {
         config.nats.url.as_ref()?;
-        Some(Self { config: config.nats.clone(), connection: None })
+        Some(Self { config: config.nats.clone(), connection: None, last_stream: None })
+    }
+
+    /// Connects and finds the stream of the subject. `first` is the first record that will be sent.
+    async fn connect(&mut self, subject: &str, first: &HatSwap) -> Result<Connection, NatsError> {
+        let timeout = self.config.timeout.get();
+        let client = with_timeout(timeout, connect(&self.config, timeout)).await??;
+        let mut context = jetstream::new(client.clone());
+        context.set_timeout(timeout);
+        let delivery = if let Some(stream) = stream_of(&context, subject).await? {
+            let settings = &stream.cached_info().config;
+            self.last_stream =
+                Some(LastStream { name: settings.name.clone(), subject: subject.to_owned(), missed_since: None });
+            if settings.retention == RetentionPolicy::WorkQueue {
+                return Err(NatsError::WorkQueue(settings.name.clone()));
+            }
+            tracing::info!(stream = settings.name, subject, "sending records to a NATS stream");
+            let holds = ids_since(&stream, subject, first, timeout).await?;
+            Delivery::Stream { context: Box::new(context), holds }
+        } else {
+            let grace = self.config.stream_grace.get();
+            if let Some(last) = self.last_stream.as_mut().filter(|last| last.subject == subject)
+                && last.missed_since.get_or_insert_with(Instant::now).elapsed() < grace
+            {
+                return Err(NatsError::StreamGone(last.name.clone(), grace));
+            }
+            tracing::info!(
+                subject,
+                "sending records to NATS: no stream holds the subject, so only current subscribers receive them"
+            );
+            let inbox = client.new_inbox();
+            let echoes = client.subscribe(inbox.clone()).await.map_err(|error| NatsError::Publish(error.into()))?;
+            Delivery::Core { inbox, echoes: Box::new(echoes) }
+        };
+        Ok(Connection { client, subject: subject.to_owned(), timeout, delivery })
     }
 
     async fn publish(&mut self, swap: &HatSwap, subject: &str) -> Result<Outcome, NatsError> {
         // A connection that fails is dropped.
         let mut connection = match self.connection.take().filter(|connection| connection.subject == subject) {
             Some(connection) => connection,
-            None => Box::pin(Connection::new(&self.config, subject, swap)).await?,
+            None => Box::pin(self.connect(subject, swap)).await?,
         };
         let outcome = connection.publish(swap).await?;
         self.connection = Some(connection);
@@ -113,32 +158,6 @@ enum Delivery {
 }
 
 impl Connection {
-    /// Connects and finds the stream of the subject. `first` is the first record that will be sent.
-    async fn new(config: &config::Nats, subject: &str, first: &HatSwap) -> Result<Self, NatsError> {
-        let timeout = config.timeout.get();
-        let client = with_timeout(timeout, connect(config, timeout)).await??;
-        let mut context = jetstream::new(client.clone());
-        context.set_timeout(timeout);
-        let delivery = if let Some(stream) = stream_of(&context, subject).await? {
-            let settings = &stream.cached_info().config;
-            if settings.retention == RetentionPolicy::WorkQueue {
-                return Err(NatsError::WorkQueue(settings.name.clone()));
-            }
-            tracing::info!(stream = settings.name, subject, "sending records to a NATS stream");
-            let holds = ids_since(&stream, subject, first, timeout).await?;
-            Delivery::Stream { context: Box::new(context), holds }
-        } else {
-            tracing::info!(
-                subject,
-                "sending records to NATS: no stream holds the subject, so only current subscribers receive them"
-            );
-            let inbox = client.new_inbox();
-            let echoes = client.subscribe(inbox.clone()).await.map_err(|error| NatsError::Publish(error.into()))?;
-            Delivery::Core { inbox, echoes: Box::new(echoes) }
-        };
-        Ok(Self { client, subject: subject.to_owned(), timeout, delivery })
-    }
-
     async fn publish(&mut self, swap: &HatSwap) -> Result<Outcome, NatsError> {
         let id = message_id(swap);
         let mut headers = HeaderMap::new();

@@ -142,8 +142,26 @@ async fn work_queue_is_refused_until_a_stream_replaces_it() {
     wear_and_release(&bench, &hat, "ann").await;
     operator.says("create it again with `--retention limits`").await;
     jetstream::new(nats.client().await).delete_stream("TICKS").await.unwrap();
+    operator.says("the stream `TICKS` is gone").await;
     nats.stream().await;
     assert!(!one_message_each(&bench, &nats).await.is_empty());
+}
+
+#[tokio::test]
+async fn records_do_not_wait_forever_for_a_deleted_stream() {
+    let cluster = breakable().await;
+    let bench = Bench::in_cluster(&cluster).await;
+    let nats = NatsServer::start(true).await;
+    nats.stream().await;
+    let mut setup = cluster.operator();
+    setup.tables = format!("[nats]\nurl = \"{}\"\nstream-grace = \"100ms\"\n", nats.url());
+    let operator = setup.start(cluster.plane.folder());
+    let hat = bench.hat(json!({})).await;
+    bench.ask(&hat, "ann").await;
+    operator.says("sending records to a NATS stream").await;
+    jetstream::new(nats.client().await).delete_stream("TICKS").await.unwrap();
+    bench.ask(&hat, "bob").await;
+    operator.says("no stream holds the subject").await;
 }
 
 #[tokio::test]
