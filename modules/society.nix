@@ -53,6 +53,8 @@ in
       defaultText = lib.literalExpression "!config.hatrack.argocd.enable";
     };
 
+    agents.enable = lib.mkEnableOption "the resource types, policies and roles of AI agents";
+
     policy = lib.mkOption {
       type = lib.types.path;
       default = ../k8s/hats/policy.yaml;
@@ -83,6 +85,12 @@ in
           ++ folder 4 ../k8s/policies [ ]
           # A template that the operator fills in for each machine.
           ++ folder 5 ../k8s/rbac [ "node.yaml" ]
+          # Without the workload controller, whose image each cluster provides itself.
+          ++ lib.optionals cfg.agents.enable (
+            folder 2 ../k8s/agents/crds [ ]
+            ++ folder 4 ../k8s/agents/policies [ ]
+            ++ folder 5 ../k8s/agents/rbac [ ]
+          )
         );
 
         systemd.services.hatrack-first-hats = {

@@ -5,6 +5,8 @@
 
 use std::path::Path;
 
+use hatrack_api::crds;
+
 const REFRESH: &str = "UPDATE_MANIFESTS=1 cargo test -p hatrack-api --test manifests";
 
 fn compare(path: &str, content: &str) {
@@ -19,8 +21,10 @@ fn compare(path: &str, content: &str) {
 
 #[test]
 fn committed_crds_match_the_types() {
-    for crd in hatrack_api::crds::all() {
-        compare(&format!("crds/{}.yaml", crd.spec.names.plural), &serde_saphyr::to_string(&crd).unwrap());
+    for (folder, crds) in [("crds", crds::all()), ("agents/crds", crds::of_agents())] {
+        for crd in crds {
+            compare(&format!("{folder}/{}.yaml", crd.spec.names.plural), &serde_saphyr::to_string(&crd).unwrap());
+        }
     }
 }
 
@@ -34,7 +38,7 @@ fn the_template_of_a_nodes_role_matches_the_types() {
 
 #[test]
 fn every_field_of_every_crd_has_a_description() {
-    for crd in hatrack_api::crds::all() {
+    for crd in [crds::all(), crds::of_agents()].concat() {
         let crd = serde_json::to_value(&crd).unwrap();
         let mut silent = Vec::new();
         let schema = &crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"];
@@ -47,7 +51,7 @@ fn every_field_of_every_crd_has_a_description() {
 
 #[test]
 fn every_kind_has_a_short_name_and_the_category_society() {
-    let names = hatrack_api::crds::all().into_iter().map(|crd| {
+    let names = crds::all().into_iter().chain(crds::of_agents()).map(|crd| {
         let names = crd.spec.names;
         assert_eq!(names.categories.unwrap_or_default(), ["society"], "{}", names.kind);
         (names.kind, names.short_names.unwrap_or_default().join(","))
@@ -70,7 +74,7 @@ fn every_kind_has_a_short_name_and_the_category_society() {
 /// Server-side apply would keep entries that a writer has removed from a merged list.
 #[test]
 fn lists_are_replaced_as_a_whole_and_conditions_are_merged_by_type() {
-    let crds = hatrack_api::crds::all();
+    let crds = crds::all();
     let node = serde_json::to_value(crds.iter().find(|crd| crd.spec.names.kind == "ClusterNode")).unwrap();
     let status = &node["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["status"]["properties"];
     for list in ["devices", "storage", "interfaces", "hats", "worn"] {

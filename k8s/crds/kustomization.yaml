@@ -6,8 +6,3 @@ resources:
   - hatbindings.yaml
   - hatswaps.yaml
   - hatpolicies.yaml
-  - agents.yaml
-  - umwelts.yaml
-  - memories.yaml
-  - pheromones.yaml
-  - proposals.yaml

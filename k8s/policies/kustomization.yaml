@@ -17,8 +17,3 @@ resources:
   - operator-approvals.yaml
   - operator-fence.yaml
   - operator-nodes.yaml
-  - agents.yaml
-  - memories.yaml
-  - signals.yaml
-  - proposals.yaml
-  - workloads-fence.yaml

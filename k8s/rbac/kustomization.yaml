@@ -7,4 +7,3 @@ resources:
   - people.yaml
   - operator.yaml
   - enrollment.yaml
-  - society.yaml

@@ -1,4 +1,4 @@
-//! The workload controller: the reconcilers of Agents and Memories. It runs as a service account of its own (`k8s/workloads`).
+//! The workload controller: the reconcilers of Agents and Memories. It runs as a service account of its own (`k8s/agents`).
 //!
 //! Watches only say when to reconcile. Each reconciler reads its objects from the API server, so that a stale cache deletes nothing.
 
@@ -109,7 +109,7 @@ async fn reconcile(options: Workloads) {
     let mut failures = FailureLog::default();
     while let Some(error) = errors.next().await {
         if let Some(controller::Error::QueueError(error)) = error {
-            failures.log("failed to watch the cluster", &error, Some("apply k8s/ and k8s/workloads of this version"));
+            failures.log("failed to watch the cluster", &error, Some("apply k8s/agents of this version"));
         }
     }
 }

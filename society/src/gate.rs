@@ -1,6 +1,6 @@
 //! Decides which proposals are approved.
 //!
-//! The admission policy `k8s/policies/proposals.yaml` guarantees that proposers and reviewers are who they say, and have the permissions. The
+//! The admission policy `k8s/agents/policies/proposals.yaml` guarantees that proposers and reviewers are who they say, and have the permissions. The
 //! gate adds what admission cannot know: the time, and the other proposals.
 
 use std::collections::BTreeMap;
@@ -218,7 +218,7 @@ impl Gate<'_> {
 
     fn rejection(&self, case: &Case) -> Option<String> {
         let reason = if !self.has_admission && self.has(Rule::Admission) {
-            "the admission policy hatrack-proposals was missing: apply k8s/policies, then propose again"
+            "the admission policy hatrack-proposals was missing: apply k8s/agents/policies, then propose again"
         } else if case.is_deleted && self.has(Rule::Withdrawal) {
             "it was withdrawn"
         } else if case.magnitude.is_none() {

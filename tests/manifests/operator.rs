@@ -65,9 +65,9 @@ fn two_run_under_the_name_that_the_policies_know() {
 fn manifests_name_the_images_of_this_version() {
     for file in [
         "operator/deployment.yaml",
-        "workloads/deployment.yaml",
-        "workloads/examples/scripted/agent.yaml",
-        "workloads/examples/scripted/applier.yaml",
+        "agents/workloads/deployment.yaml",
+        "agents/examples/scripted/agent.yaml",
+        "agents/examples/scripted/applier.yaml",
     ] {
         let text = std::fs::read_to_string(k8s(file)).unwrap();
         let tags: Vec<_> = text

@@ -32,11 +32,13 @@ fn expected(kind: &str) -> i32 {
 
 #[tokio::test]
 async fn each_kind_has_its_wave_and_kubectl_goes_in_the_same_order() {
-    let objects = built(&k8s("")).await;
-    for object in objects.iter().chain(&built(&k8s("operator")).await).chain(&built(&k8s("workloads")).await) {
-        assert_eq!(wave(object), expected(&object.types.as_ref().unwrap().kind), "{}", named(object));
+    for folder in ["", "operator", "agents"] {
+        let objects = built(&k8s(folder)).await;
+        for object in &objects {
+            assert_eq!(wave(object), expected(&object.types.as_ref().unwrap().kind), "{}", named(object));
+        }
+        assert!(objects.is_sorted_by_key(wave), "{:#?}", objects.iter().map(named).collect::<Vec<_>>());
     }
-    assert!(objects.is_sorted_by_key(wave), "{:#?}", objects.iter().map(named).collect::<Vec<_>>());
 }
 
 /// As docs/argocd.md has it: hatrack's manifests, the machines of the flake, and what people write without a word of waves.

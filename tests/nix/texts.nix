@@ -283,7 +283,11 @@ let
     system = "x86_64-linux";
   };
   applied = alone.config.services.k3s.manifests;
+  withAgents = alone.extendModules { modules = [ { hatrack.society.agents.enable = true; } ]; };
   society = {
+    "society/manifests-of-agents.txt" = lib.concatLines (
+      lib.subtractLists (lib.attrNames applied) (lib.attrNames withAgents.config.services.k3s.manifests)
+    );
     "society/manifests.txt" = lib.concatMapStrings (
       name:
       let

@@ -244,7 +244,7 @@ impl Answer {
             FORBIDDEN => "ask an administrator for this permission, or use `--context` for another context",
             NOT_FOUND => {
                 return Some(format!(
-                    "run `kubectl apply -k {MANIFESTS}/crds` if hatrack's resources are not installed"
+                    "run `kubectl apply -k {MANIFESTS}/crds` if hatrack's resources are not installed; AI agents need {MANIFESTS}/agents"
                 ));
             }
             CONFLICT => "the object has changed or is in use: look at it, then try again",

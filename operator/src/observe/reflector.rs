@@ -20,7 +20,7 @@ use super::list_watch::list_and_watch;
 use crate::api_error::{ApiError, Reason, with_timeout};
 use crate::config::{BackoffLimits, Config};
 
-/// Interval at which an optional kind that is unavailable is looked for.
+/// Interval at which an optional kind that is unavailable is looked for. The API server delays the first objects of a new kind by two seconds.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
 
 /// Number of refusals after which an optional kind counts as forbidden. An API server that has just started does not know all roles yet.
@@ -81,9 +81,19 @@ impl Reflector {
         let mut contact = Contact { last: since_boot(), is_lost: false };
         let mut failures = FailureLog::default();
         let mut backoff = self.backoff.start();
-        while let Some(event) = events.next().await {
+        let mut is_served = !K::IS_OPTIONAL;
+        loop {
+            let event = async {
+                if !is_served {
+                    self.wait_until_served::<K>(&client, || backoff.reset()).await?;
+                }
+                Ok(events.next().await.transpose()?)
+            };
+            let event: Result<_, ApiError> = event.await;
+            is_served = !K::IS_OPTIONAL || event.is_ok();
             match event {
-                Ok(event) => {
+                Ok(None) => return,
+                Ok(Some(event)) => {
                     // `Init` is sent before the API server has answered.
                     if !matches!(event, Event::Init) {
                         backoff.reset();
@@ -94,13 +104,9 @@ impl Reflector {
                     }
                     self.apply(event, &mut list);
                 }
-                Err(error) => {
+                Err(failure) => {
                     contact.is_lost = true;
-                    let failure = ApiError::from(error);
                     let is_refused = K::IS_OPTIONAL && matches!(failure.reason(), Reason::Forbidden | Reason::NotFound);
-                    if is_refused && self.wait_while_not_served::<K>(&client).await {
-                        continue;
-                    }
                     refusals = if is_refused { refusals.saturating_add(1) } else { 0 };
                     self.failed::<K>(&failure, refusals >= REFUSALS, &mut failures);
                     sleep(if is_refused { LOOK_AGAIN } else { backoff.next_delay() }).await;
@@ -109,17 +115,18 @@ impl Reflector {
         }
     }
 
-    /// Counts a kind as empty for as long as discovery says that it does not exist. Returns whether it said so at all. The error of a list
-    /// cannot tell: roles are checked first.
-    async fn wait_while_not_served<K: Cached>(&self, client: &Client) -> bool {
+    /// Counts a kind as empty for as long as discovery says that it does not exist. A list cannot tell, because roles are checked first.
+    async fn wait_until_served<K: Cached>(&self, client: &Client, mut absent: impl FnMut()) -> Result<(), ApiError> {
         let group = format!("{GROUP}/{VERSION}");
         let mut was_absent = false;
-        while let Ok(served) = with_timeout(self.timeout, client.list_api_group_resources(&group)).await
-            && served.resources.iter().all(|resource| resource.name != K::KIND)
-        {
-            if !std::mem::replace(&mut was_absent, true) {
-                tracing::info!(hint = "apply k8s/ of this version", "the cluster has no resource type for {}", K::KIND);
+        loop {
+            let mut relists = self.cache.relists();
+            let served = with_timeout(self.timeout, client.list_api_group_resources(&group)).await?;
+            if served.resources.iter().any(|resource| resource.name == K::KIND) {
+                break;
             }
+            was_absent = true;
+            absent();
             self.cache.update(|state| {
                 state.errors.remove(K::KIND);
                 for key in K::cached_versions(state).keys() {
@@ -127,12 +134,12 @@ impl Reflector {
                 }
                 state.set_listed(K::KIND, Some(Unavailable::NotServed))
             });
-            sleep(LOOK_AGAIN).await;
+            _ = tokio::time::timeout(LOOK_AGAIN, relists.changed()).await;
         }
         if was_absent {
             self.cache.update_own(|state| _ = state.listed.remove(K::KIND));
         }
-        was_absent
+        Ok(())
     }
 
     /// Once a failed watch is synced again, tells the world how long it was blind. That starts with the last event, because a connection can

@@ -2,10 +2,11 @@
 
 use std::path::Path;
 
+use hatrack_api::access::{OPERATOR_ACCOUNT, OPERATOR_USER};
 use hatrack_api::hat_binding::Phase;
 use hatrack_api::{HatBinding, HatPolicy, SYSTEM_NAMESPACE};
 use hatrack_fixtures::released::{self, must_have};
-use hatrack_testbed::{Options, soon};
+use hatrack_testbed::{Options, manifests, soon};
 use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::api::{Patch, PatchParams, PostParams};
@@ -139,4 +140,25 @@ async fn operator_with_older_crds_works_and_reports_them() {
     let bench = Bench::in_cluster(&cluster).await;
     let hat = bench.hat(json!({})).await;
     bench.phase(&bench.ask(&hat, "ada").await, Phase::Active).await;
+}
+
+/// Each rule that `k8s/` binds to the user or the service account of the operator.
+#[test]
+fn operator_has_exactly_the_permissions_of_the_release() {
+    let objects = manifests(Path::new(MANIFESTS)).unwrap();
+    let objects: Vec<Value> = objects.iter().map(|object| json!(object)).collect();
+    let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
+    let is_operator = |subject: &Value| subject["name"] == OPERATOR_USER || subject["name"] == OPERATOR_ACCOUNT;
+    let mut rules = Vec::new();
+    for binding in objects.iter().filter(|object| list(&object["subjects"]).iter().any(is_operator)) {
+        let bound = &binding["roleRef"];
+        let role =
+            objects.iter().find(|role| role["kind"] == bound["kind"] && role["metadata"]["name"] == bound["name"]);
+        for mut rule in list(&role.unwrap()["rules"]) {
+            rule["namespace"] = binding["metadata"]["namespace"].clone();
+            rules.push(rule);
+        }
+    }
+    let before = std::fs::read_to_string(released::file("permissions-of-the-operator.jsonl")).unwrap();
+    assert_eq!(rules, before.lines().map(|line| line.parse().unwrap()).collect::<Vec<Value>>());
 }

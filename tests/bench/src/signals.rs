@@ -26,6 +26,7 @@ const PATIENCE: Duration = Duration::from_mins(2);
 
 pub(crate) async fn measure(table: &mut Table, plane: &ControlPlane) -> Result<()> {
     let society = Society::install(plane, Wearer::Person).await?;
+    plane.install(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../k8s/agents")).await?;
     society.policy(&json!({"identities": [{"user": "hatrack-testbed", "spiffeID": SOURCE}]})).await?;
     let operator = Operator::at_rest(plane, &society).await?;
     let (home, kubeconfig) = (tempfile::tempdir()?, plane.kubeconfig_for(&plane.admin_identity()?)?);

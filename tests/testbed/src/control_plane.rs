@@ -49,14 +49,19 @@ impl ControlPlane {
         shared.await.clone().map_err(Error::Shared)
     }
 
-    /// The shared control plane with everything in `k8s/`, which is applied once in each process.
+    /// The shared control plane with `k8s/` and `k8s/agents`, which are applied once in each process.
     ///
     /// # Errors
     /// As [`ControlPlane::shared`] and [`ControlPlane::install`].
     pub async fn with_hatrack() -> Result<Arc<Self>> {
         static INSTALLED: OnceCell<()> = OnceCell::const_new();
         let plane = Self::shared().await?;
-        INSTALLED.get_or_try_init(|| plane.install(concat!(env!("CARGO_MANIFEST_DIR"), "/../../k8s").as_ref())).await?;
+        let install = async || {
+            let manifests = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../k8s");
+            plane.install(&manifests).await?;
+            plane.install(&manifests.join("agents")).await
+        };
+        INSTALLED.get_or_try_init(install).await?;
         Ok(plane)
     }
 

@@ -45,9 +45,9 @@ impl Lab {
         lab
     }
 
-    /// With `k8s/`, and no waiting times for the hat `executor`.
+    /// With everything but the workload controller, and no waiting times for the hat `executor`.
     pub async fn new() -> Self {
-        let lab = Self::with(&["."]).await;
+        let lab = Self::with(&[".", "agents/crds", "agents/policies", "agents/rbac"]).await;
         lab.admin.merge("hat executor", json!({"spec": {"throttles": {"warmupSeconds": 0, "cooldownSeconds": 0}}}));
         // Otherwise quota and garbage collector need half a minute to find the new kinds.
         lab.plane.restart(Server::ControllerManager).await.unwrap();
@@ -61,7 +61,7 @@ impl Lab {
     /// Policies take effect in order, so this one is gone when another that is installed again works.
     pub async fn remove_policy(&self, name: &str) {
         self.admin.does(&format!("kubectl delete validatingadmissionpolicybinding {name} hatrack-signals"));
-        self.install("policies/signals.yaml").await;
+        self.install("agents/policies/signals.yaml").await;
     }
 
     fn kubeconfig(&self, user: &str) -> PathBuf {

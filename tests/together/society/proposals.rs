@@ -24,7 +24,7 @@ impl Cast {
     async fn new() -> (Self, Program) {
         let lab = Lab::new().await;
         let operator = lab.operator();
-        lab.admin.does("kubectl apply -k workloads/examples/scripted");
+        lab.admin.does("kubectl apply -k agents/examples/scripted");
         let (scout, applier, ada) = (lab.account("scout"), lab.account("applier"), lab.ada());
         scout.until("kubectl auth can-i propose deployments", "yes");
         applier.until("kubectl auth can-i patch deployments", "yes");
@@ -230,7 +230,7 @@ async fn nothing_is_approved_or_applied_without_operator_list_or_policy() {
     cast.scout.create("Proposal", "forged", forged);
     cast.says("forged", "phase: Rejected");
     operator.says("the admission policy of proposals is missing").await;
-    lab.install("policies/proposals.yaml").await;
+    lab.install("agents/policies/proposals.yaml").await;
     applier.gets(APPLY, 0, "0 applied");
     assert_eq!(cast.replicas(), 1);
 }

@@ -9,19 +9,7 @@ use super::lab::{Lab, MANIFESTS};
 
 #[tokio::test]
 async fn hats_work_without_the_new_kinds_and_no_unknown_umwelt_admits() {
-    let lab = Lab::with(&[
-        "namespace.yaml",
-        "crds/clusternodes.yaml",
-        "crds/hats.yaml",
-        "crds/hatbindings.yaml",
-        "crds/hatswaps.yaml",
-        "crds/hatpolicies.yaml",
-        "hats/policy.yaml",
-        "policies/operator-fence.yaml",
-        "rbac/operator.yaml",
-        "hats",
-    ])
-    .await;
+    let lab = Lab::with(&["."]).await;
     let (admin, operator) = (&lab.admin, lab.operator());
     operator.ready().await;
     admin.does("kubectl create namespace lab");
@@ -33,14 +21,14 @@ async fn hats_work_without_the_new_kinds_and_no_unknown_umwelt_admits() {
     let viewer = lab.account("viewer");
     viewer.until("hatrack hats", "lab/early");
     viewer.does("hatrack plan");
-    admin.gets("hatrack agents", 2, "k8s/crds");
+    admin.gets("hatrack agents", 2, "k8s/agents");
     let shown = lab.plane.folder().join("top");
     let _top = hatrack_testbed::Program::start(
         viewer.command("hatrack top --plain").stdout(std::fs::File::create(&shown).unwrap()),
     );
     admin.until(&format!("cat {}", shown.display()), "1 hat worn");
 
-    lab.install("crds").await;
+    lab.install("agents/crds").await;
     operator.not_ready("agents are not watched").await;
     admin.create("Agent", "scout", json!({"umwelt": "narrow"}));
     admin.bind("observer", "scout");
@@ -55,7 +43,7 @@ async fn hats_work_without_the_new_kinds_and_no_unknown_umwelt_admits() {
 
     viewer.gets("hatrack plan", 0, "you may not list Agents and Umwelts");
 
-    lab.install("rbac").await;
+    lab.install("agents/rbac").await;
     operator.ready().await;
     held("the Umwelt lab/narrow of the agent lab/scout does not exist");
     admin.create("Umwelt", "narrow", json!({"affordances": ["observr"]}));
@@ -68,7 +56,7 @@ async fn hats_work_without_the_new_kinds_and_no_unknown_umwelt_admits() {
 
 #[test]
 fn operator_gains_permissions_only_on_the_kinds_of_agents() {
-    let objects = manifests(&Path::new(MANIFESTS).join("rbac/society.yaml")).unwrap();
+    let objects = manifests(&Path::new(MANIFESTS).join("agents/rbac/society.yaml")).unwrap();
     let bound: Vec<_> = objects.iter().filter_map(|object| object.data["roleRef"]["name"].as_str()).collect();
     assert_eq!(bound, [objects[0].metadata.name.as_deref().unwrap()]);
     for rule in objects[0].data["rules"].as_array().unwrap() {

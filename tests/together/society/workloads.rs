@@ -1,4 +1,4 @@
-//! The example in `k8s/workloads`. Kubernetes creates its pods, and the test runs their containers as processes.
+//! The example in `k8s/agents`. Kubernetes creates its pods, and the test runs their containers as processes.
 
 use std::path::Path;
 
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::lab::Lab;
 
-const EXAMPLE: &str = "workloads/examples/scripted";
+const EXAMPLE: &str = "agents/examples/scripted";
 const SCOUT: &str = "society.zeta.io/agent=scout";
 
 /// The pod with a label, as soon as there is one.
@@ -52,7 +52,7 @@ async fn example_agent_thinks_proposes_and_remembers() {
     let (admin, _operator, memory) = (&lab.admin, lab.operator(), tempfile::tempdir().unwrap());
     admin.does(&format!("kubectl apply -k {EXAMPLE}"));
     admin.gets("hatrack agents", 0, "waits for the workload controller");
-    admin.does("kubectl apply -k workloads");
+    admin.does("kubectl apply -k agents");
     let controller =
         run(&lab, &pod(&lab, "app.kubernetes.io/name=hatrack-workloads -n society-system"), "controller", &[]);
 
@@ -86,7 +86,7 @@ async fn example_agent_thinks_proposes_and_remembers() {
     admin.does("kubectl delete agent scout");
     admin.until(&format!("kubectl get pods -l {SCOUT}"), "No resources found");
     admin.sees("memory scout", ".status.phase", "Composting");
-    admin.does("kubectl apply -k workloads/examples/openai");
+    admin.does("kubectl apply -k agents/examples/openai");
     admin.sees("memory scout", ".status", r#"{"observedGeneration":1,"phase":"Owned"}"#);
     assert_eq!(admin.get("pvc scout")["metadata"]["uid"], claim);
     assert_eq!(pod(&lab, SCOUT)["spec"]["volumes"][2]["secret"]["secretName"], "model");
@@ -144,8 +144,8 @@ async fn nothing_is_created_without_the_policies(lab: &Lab) {
     for (policy, file) in [("hatrack-agents", "agents"), ("hatrack-workloads", "workloads-fence")] {
         lab.remove_policy(policy).await;
         admin.create("Agent", file, template());
-        admin.until(&format!("hatrack agents {file}"), "apply k8s/policies");
+        admin.until(&format!("hatrack agents {file}"), "apply k8s/agents/policies");
         admin.gets(&format!("kubectl get deployment {file}"), 1, "NotFound");
-        lab.install(&format!("policies/{file}.yaml")).await;
+        lab.install(&format!("agents/policies/{file}.yaml")).await;
     }
 }

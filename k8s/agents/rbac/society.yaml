@@ -43,7 +43,7 @@ rules:
   - apiGroups: [society.zeta.io]
     resources: [agents, umwelts, memories, pheromones, proposals, hatbindings]
     verbs: [get, list, watch]
-  # policies/agents.yaml restricts this to its own health.
+  # ../policies/agents.yaml restricts this to its own health.
   - apiGroups: [society.zeta.io]
     resources: [agents/status]
     verbs: [patch]
