@@ -13,6 +13,7 @@ mod status;
 mod transition;
 
 use std::borrow::Cow;
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -32,7 +33,7 @@ use crate::record::{record, throttled_name};
 use crate::request::{Limits, Request};
 use crate::throttles::admit;
 use crate::types::{Held, Rule, Rules};
-use crate::world::{Id, Name, NameTask, Step, UidTask, WorkItem, World};
+use crate::world::{Id, Name, NameTask, Outlook, Step, UidTask, WorkItem, World};
 use crate::{quorum, succession, supervision, throttles};
 
 /// Maximum number of passes. The next decision does the rest.
@@ -45,7 +46,20 @@ pub fn decide(world: &World, now: Moment) -> Plan {
 
 /// As [`decide`], with some rules disabled. The simulation uses it to prove that each rule is needed.
 pub fn decide_by(world: &World, now: Moment, rules: Rules) -> Plan {
-    let mut decision = Decision { world: world.clone(), rules, now: now.whole_second(), actions: vec![], questions: 0 };
+    decide_at_most(world, now, rules, NonZeroUsize::MAX)
+}
+
+/// As [`decide_by`], but records the answers to at most so many requests, the oldest first. The others are left to the next decision, which is
+/// due at once. Hats that end are never left.
+pub fn decide_at_most(world: &World, now: Moment, rules: Rules, requests: NonZeroUsize) -> Plan {
+    let mut decision = Decision {
+        world: world.clone(),
+        rules,
+        now: now.whole_second(),
+        actions: vec![],
+        questions: 0,
+        answers_left: requests.get(),
+    };
     decision.world.invalidate_due(decision.now);
     for _ in 0..MAX_PASSES {
         let before = decision.actions.len();
@@ -54,7 +68,11 @@ pub fn decide_by(world: &World, now: Moment, rules: Rules) -> Plan {
             break;
         }
     }
-    let Decision { world: after, actions, now: at, questions, .. } = decision;
+    let Decision { world: after, actions, now: at, questions, answers_left, .. } = decision;
+    if answers_left == 0 {
+        // This outlook concludes nothing: all work stays queued, as after an interrupted plan.
+        return Plan { wake_at: Some(now), actions, questions, outlook: Outlook::default() };
+    }
     let wake_at = after.work.next_due(now).map(|wait| now.after(wait));
     Plan { wake_at, actions, questions, outlook: world.work.outlook(after.work, at) }
 }
@@ -162,6 +180,8 @@ struct Decision {
     now: Moment,
     actions: Vec<Action>,
     questions: usize,
+    /// How many more requests may get a record. A new text does not count, or old requests could keep newer ones waiting forever.
+    answers_left: usize,
 }
 
 impl Decision {
@@ -410,6 +430,9 @@ impl Decision {
             self.refresh(id, &binding, None);
             return;
         }
+        if self.answers_left == 0 {
+            return;
+        }
         self.world.rank(&binding.spec.hat);
         match assess(&self.world, self.rules, id, &binding, self.now) {
             Ok(admission) => {
@@ -419,6 +442,7 @@ impl Decision {
                     None => format!("{hat} is worn"),
                 };
                 self.make_transition(id, binding, admission.cause, &message, Some(admission));
+                self.answers_left -= 1;
             }
             Err(held) => self.hold(id, &binding, &held),
         }
@@ -434,6 +458,7 @@ impl Decision {
         if self.world.swap(&name).is_none() {
             let spec = self.throttled_record(id, binding, held);
             self.act(Action::Record(record(name, spec).into()));
+            self.answers_left -= 1;
         }
         let Some(binding) = self.live(id) else { return };
         self.refresh(id, &binding, Some(held));

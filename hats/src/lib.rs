@@ -33,7 +33,7 @@ pub mod umwelts;
 pub mod world;
 
 pub use action::{Action, Plan, Uid};
-pub use decide::{decide, decide_by, obstacles, why};
+pub use decide::{decide, decide_at_most, decide_by, obstacles, why};
 pub use moment::Moment;
 pub use periods::Periods;
 pub use world::World;

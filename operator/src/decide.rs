@@ -18,11 +18,13 @@ mod act;
 mod counts;
 
 use std::collections::BTreeMap;
+use std::num::NonZeroUsize;
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
 use hatrack_hats::batches::{Lane, batches};
-use hatrack_hats::{Action, Moment, Plan, decide};
+use hatrack_hats::throttles::Rules;
+use hatrack_hats::{Action, Moment, Plan, decide_at_most};
 use hatrack_service::backoff::ExponentialBackoff;
 use hatrack_service::clock::since_boot;
 use hatrack_service::log::{FailureLog, chain};
@@ -78,6 +80,9 @@ enum Subject {
 /// Limit of concurrent requests. The API server stores simultaneous writes together. Its default priority level has 49 seats, which the
 /// operator shares with people.
 const MAX_REQUESTS: usize = 32;
+
+/// Limit of requests that one plan answers. Their nodes and roles, and each hat that ends meanwhile, wait for all of them.
+const MAX_ANSWERS: NonZeroUsize = NonZeroUsize::new(1000).unwrap();
 
 /// The result of a lane.
 #[derive(Default)]
@@ -185,7 +190,8 @@ impl Decider {
         let (world, now) = (self.cache.world(), now());
         let actor = self.actor.for_world(world.clone());
         let began = since_boot();
-        let (plan, world) = spawn_blocking(move || (decide(&world, now), world)).await?;
+        let (plan, world) =
+            spawn_blocking(move || (decide_at_most(&world, now, Rules::default(), MAX_ANSWERS), world)).await?;
         let Plan { mut actions, wake_at, questions, outlook } = plan;
         self.decisions.decided(since_boot().saturating_sub(began), questions);
         let (mut acted, mut left_out) = (0, self.counts.defer(&mut actions, &world, since_boot()));

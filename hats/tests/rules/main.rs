@@ -7,6 +7,7 @@
 )]
 
 mod authority;
+mod floods;
 mod life;
 mod places;
 mod stage;

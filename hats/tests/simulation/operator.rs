@@ -3,7 +3,7 @@
 use fastrand::Rng;
 use hatrack_hats::batches::batches;
 use hatrack_hats::throttles::Rules;
-use hatrack_hats::{Action, Moment, Plan, World, decide_by};
+use hatrack_hats::{Action, Moment, Plan, World, decide_at_most, decide_by};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::cluster::{AGENT, Ceiling, Cluster, Event, GRANTS, Refused, STREAMS};
@@ -85,7 +85,11 @@ impl Operator {
             self.retry();
         }
         let is_all = self.listen(cluster, rng);
-        let plan = self.decide(cluster.now);
+        let plan = if rng.u32(0..4) == 0 {
+            decide_at_most(self.world(), cluster.now, self.rules, std::num::NonZeroUsize::MIN)
+        } else {
+            self.decide(cluster.now)
+        };
         for action in &interleaved(&plan, rng) {
             match rng.u32(0..100) {
                 // A crash before the write, a rejected write, and a crash after the write.
