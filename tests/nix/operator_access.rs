@@ -5,6 +5,7 @@ use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
+use hatrack_fixtures::faketime;
 use hatrack_testbed::ControlPlane;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -31,8 +32,8 @@ impl Machine {
     async fn run(&self, later: &str) -> String {
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../packages/operator-access.sh");
         let path = format!("{}:{}", self.folder.path().join("bin").display(), std::env::var("PATH").unwrap());
-        let mut command = Command::new("faketime");
-        command.arg(later).arg("bash").arg(script);
+        let mut command = Command::new("bash");
+        command.arg(script).env("LD_PRELOAD", faketime::library()).env("FAKETIME", later);
         command.env("PATH", path).env("STATE_DIRECTORY", self.folder.path()).env("KUBECONFIG", &self.administrator);
         // kubectl has its cache in the home folder.
         command.env("HOME", self.folder.path());
@@ -60,7 +61,7 @@ async fn certificate_is_renewed_in_the_last_third_of_its_lifetime() {
     let plane = ControlPlane::shared().await.unwrap();
     let machine = Machine::of(&plane);
 
-    assert!(machine.run("+0 days").await.contains("has a new certificate"));
+    assert!(machine.run("+0d").await.contains("has a new certificate"));
     let first = fs::read(machine.access()).unwrap();
     let mode = fs::metadata(machine.access()).unwrap().permissions().mode() & 0o777;
     assert_eq!(mode, 0o600, "others could read the operator's key");
@@ -68,10 +69,10 @@ async fn certificate_is_renewed_in_the_last_third_of_its_lifetime() {
     assert_eq!(known["status"]["userInfo"]["username"], "society:operator");
     assert_eq!(known["status"]["userInfo"]["groups"], serde_json::json!(["system:authenticated"]));
 
-    assert!(machine.run("+58 days").await.contains("is valid until"));
+    assert!(machine.run("+58d").await.contains("is valid until"));
     assert_eq!(fs::read(machine.access()).unwrap(), first, "a valid certificate was replaced");
 
-    assert!(machine.run("+62 days").await.contains("has a new certificate"));
+    assert!(machine.run("+62d").await.contains("has a new certificate"));
     assert_ne!(fs::read(machine.access()).unwrap(), first, "a certificate that expires soon was kept");
 
     let requests = machine.kubectl(&machine.administrator, &["get", "certificatesigningrequests"]).await;

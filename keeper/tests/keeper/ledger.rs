@@ -1,5 +1,6 @@
 //! The ledger in plain git.
 
+use hatrack_fixtures::faketime::shifted;
 use hatrack_site::{Site, playbook};
 use hatrack_testbed::Program;
 
@@ -87,6 +88,6 @@ async fn a_restored_disk_is_a_fork_and_a_ledger_that_lags_is_found() {
     drop(ledger);
     site.ok("hatrack op ask restart:c --why x").await;
     for words in ["of this machine's journal is missing", "the remote lacks commits"] {
-        site.says("faketime -f +1h hatrack-keeper check ledger", 1, words).await;
+        site.says(&shifted("+1h", "hatrack-keeper check ledger"), 1, words).await;
     }
 }

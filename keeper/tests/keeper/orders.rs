@@ -1,5 +1,6 @@
 //! hatrack-apply and systemd.
 
+use hatrack_fixtures::faketime::shifted;
 use hatrack_ops::protocol::{Call, Query};
 use hatrack_ops::values::Scope;
 use hatrack_transport::socket;
@@ -19,7 +20,7 @@ async fn each_outcome_comes_with_the_words_of_its_unit() {
     assert!(site.path("undone").exists());
     site.says("hatrack op ask restart:crash --why x", 1, "journalctl _SYSTEMD_INVOCATION_ID=").await;
     // Nothing on this bus says whether the clock is synchronized.
-    site.says("faketime -f -1h hatrack op ask restart:late --why x --key ada", 1, "is not valid at").await;
+    site.says(&shifted("-1h", "hatrack op ask restart:late --why x --key ada"), 1, "is not valid at").await;
     assert_eq!(site.starts(), ["a-b/c@d:e.f", "skip", "fail", "crash"]);
     let outcomes = site.ok("hatrack op log -o json | jq -c '[.lines[].outcome | values]'").await;
     assert_eq!(outcomes, r#"["Done","Skipped","Failed","Failed"]"#);
