@@ -15,6 +15,7 @@ mod placement;
 mod process;
 mod registration;
 mod repair;
+mod replay;
 mod sample;
 mod scheduler;
 mod signals;

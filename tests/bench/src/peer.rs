@@ -4,6 +4,7 @@ use anyhow::Result;
 use hatrack_testbed::ControlPlane;
 
 use crate::operator::Operator;
+use crate::replay::Replay;
 use crate::sample::Sample;
 use crate::scheduler::Scheduler;
 use crate::society::{GPUS, Society, Wearer};
@@ -29,8 +30,10 @@ pub(crate) async fn measure(
     society.join(machines).await?;
     let bare = society.bare_writes().await?;
     let (their_times, their_rate) = run(&Scheduler::start(plane, society.admin(), machines).await?, machines).await?;
-    let _operator = Operator::at_rest(plane, &society).await?;
+    let operator = Operator::at_rest(plane, &society).await?;
     let (times, rate) = run(&society, machines).await?;
+    drop(operator);
+    let ceiling = burst(&Replay::new(plane, &society).await?, BURST).await?;
 
     // The binding, its finalizer, record and status; then a role and its binding.
     let (who, writes) = match wearer {
@@ -43,6 +46,12 @@ pub(crate) async fn measure(
     table.at_least("  times kube-scheduler", 3.0, rate / their_rate, "x", String::new());
     let baseline = format!("{bare:.0} bare writes/s, {writes} writes for a binding");
     table.at_least("  share of the bare write rate", 50.0, 100.0 * rate * writes / bare, "%", baseline);
+    let baseline = format!("{ceiling:.0}/s, {:.1} times kube-scheduler", ceiling / their_rate);
+    table.beside(
+        "  share of its four writes without an operator",
+        format!("{:.0} %", 100.0 * rate / ceiling),
+        baseline,
+    );
     let quantile = |times: &Sample, share| format!("{:.1} ms", times.quantile(share));
     table.beside("  created -> Active, median", quantile(&times, 0.5), peer(quantile(&their_times, 0.5)));
     table.at_most("  created -> Active, p99", 1000.0, times.quantile(0.99), "ms", peer(quantile(&their_times, 0.99)));

@@ -8,7 +8,7 @@ use anyhow::Result;
 use hatrack_api::cluster_node::NodeLease;
 use hatrack_api::hat_binding::Phase;
 use hatrack_api::{ClusterNode, Hat, HatBinding, HatPolicy, SYSTEM_NAMESPACE};
-use hatrack_testbed::{ControlPlane, unique};
+use hatrack_testbed::{ControlPlane, Identity, unique};
 use k8s_openapi::api::core::v1::{ConfigMap, Node};
 use kube::Client;
 use kube::api::{Api, ListParams, Patch, PatchParams, PostParams};
@@ -44,9 +44,7 @@ impl Society {
     /// Nothing waits but for the operator.
     pub(crate) async fn install(plane: &ControlPlane, wearer: Wearer) -> Result<Self> {
         plane.install(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../k8s")).await?;
-        let config = plane.config_for(&plane.admin_identity()?).await?;
-        let admin =
-            hatrack_client::connect(&config, config.rustls_https_connector_with_connector(hatrack_client::tcp())?)?;
+        let admin = connect(plane, &plane.admin_identity()?).await?;
         let society = Self { admin, wearer };
         society
             .policy(&json!({"throttles": {"cooldownSeconds": 0, "warmupSeconds": 0, "maxBindingsPerWearer": 100_000,
@@ -137,6 +135,12 @@ impl Workload for Society {
     fn is_placed(binding: &HatBinding) -> bool {
         binding.status.as_ref().is_some_and(|status| status.phase == Phase::Active)
     }
+}
+
+/// A client with the connections of hatrack's programs.
+pub(crate) async fn connect(plane: &ControlPlane, identity: &Identity) -> Result<Client> {
+    let config = plane.config_for(identity).await?;
+    Ok(hatrack_client::connect(&config, config.rustls_https_connector_with_connector(hatrack_client::tcp())?)?)
 }
 
 pub(crate) async fn create<K: Clone + Debug + Serialize + DeserializeOwned>(api: Api<K>, object: Value) -> Result<()> {

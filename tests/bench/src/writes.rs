@@ -77,14 +77,14 @@ async fn until_silent(log: &mut AuditLog) -> Result<Vec<Request>> {
     }
 }
 
-/// `None` for what happens without bindings too: watches, the leader's Lease and the tests of the fence.
+/// `None` for what happens without bindings too: watches, discovery, the leader's Lease and the tests of the fence.
 fn cause(event: &AuditEvent) -> Option<&'static str> {
     if event.verb == "create" && event.resource == "hatbindings" {
         return Some(REQUEST);
     }
     if event.user != OPERATOR_USER
         || event.verb == "watch"
-        || event.resource == "leases"
+        || ["", "leases"].contains(&event.resource.as_str())
         || event.uri.contains("dryRun")
     {
         return None;
