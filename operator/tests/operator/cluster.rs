@@ -144,7 +144,7 @@ async fn shared() -> &'static Shared {
     SHARED
         .get_or_init(|| async {
             let cluster = Cluster::new().await;
-            let operator = cluster.operator().start_for_all(cluster.plane.folder());
+            let operator = cluster.operator().with_long_lease().start_for_all(cluster.plane.folder());
             operator.ready().await;
             Shared { cluster, operator }
         })

@@ -69,6 +69,12 @@ pub fn bring(payload: &mut Payload, layouts: &[&str]) {
         }
     }
     payload.file("/tmp/disk.key", "a passphrase").unwrap();
+    // Emulated, a strong key derivation and the encryption of a large journal take minutes.
+    let weak = r#"case "$*" in *luksFormat*) set -- --pbkdf-memory 1024 --pbkdf-force-iterations 4 "$@"; esac"#;
+    for (program, options) in [("cryptsetup", weak), ("mkfs.ext4", r#"set -- -J size=4 -N 1024 "$@""#)] {
+        let script = format!("#!/bin/sh\n{options}\nexec /sbin/{program} \"$@\"\n");
+        payload.script(&format!("/usr/local/sbin/{program}"), script).unwrap();
+    }
 }
 
 /// Makes a layout and makes it again, as the installer does on a machine that it has installed before. Each of its places has the
