@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::stage::{Stage, gpus, one_gpu, spiffe};
 
-fn with_account(name: &str) -> Value {
+pub fn with_account(name: &str) -> Value {
     json!({"wearer": {"spiffeID": spiffe(name), "serviceAccountRef": {"name": name, "namespace": "default"}}})
 }
 

@@ -7,6 +7,7 @@ use hatrack_hats::decide_at_most;
 use hatrack_hats::throttles::Rules;
 use serde_json::json;
 
+use crate::authority::with_account;
 use crate::stage::Stage;
 
 /// Carries out a plan that answers one request. Returns whether the next is due at once.
@@ -25,7 +26,7 @@ fn oldest_requests_come_first_and_a_revocation_waits_for_none() {
     stage.hat("pilot", json!({"authority": {"rules": [{"verbs": ["get"], "resources": ["pods"]}]}}));
     let asked = [("missing", "ann"), ("pilot", "bob"), ("pilot", "cyd"), ("pilot", "dee")].map(|(hat, wearer)| {
         stage.pass(1);
-        stage.ask(hat, wearer)
+        stage.ask_with(hat, wearer, with_account(wearer))
     });
     let phases = |stage: &Stage| asked.each_ref().map(|uid| stage.phase(uid));
     assert!(answer_one(&mut stage));
