@@ -6,10 +6,9 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use clap::{Args, ValueEnum};
-use tracing::level_filters::LevelFilter;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::fmt::time;
-use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::layer::{Layer, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
 
 /// Format of log lines.
@@ -40,19 +39,17 @@ impl Options {
 }
 
 fn init(format: Format, filter: Targets) {
-    let builder =
-        tracing_subscriber::fmt().with_max_level(LevelFilter::TRACE).with_writer(io::stderr).with_target(false);
-    match format {
-        Format::Json => builder.json().flatten_event(true).finish().with(filter).init(),
+    let layer = tracing_subscriber::fmt::layer().with_writer(io::stderr).with_target(false);
+    let layer = match format {
+        Format::Json => layer.json().flatten_event(true).boxed(),
         // The journal adds time and priority itself.
-        Format::Text if std::env::var_os("JOURNAL_STREAM").is_some() => {
-            builder.without_time().with_ansi(false).finish().with(filter).init();
-        }
+        Format::Text if std::env::var_os("JOURNAL_STREAM").is_some() => layer.without_time().with_ansi(false).boxed(),
         Format::Text => {
             let colour = io::IsTerminal::is_terminal(&io::stderr()) && std::env::var_os("NO_COLOR").is_none();
-            builder.with_timer(time::uptime()).with_ansi(colour).finish().with(filter).init();
+            layer.with_timer(time::uptime()).with_ansi(colour).boxed()
         }
-    }
+    };
+    tracing_subscriber::registry().with(layer).with(filter).init();
 }
 
 /// An error and its sources in one line. A source is left out if the text before it already ends with it.
