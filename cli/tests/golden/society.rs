@@ -1,6 +1,7 @@
 //! Sample hats and bindings.
 
 use std::path::Path;
+use std::sync::LazyLock;
 
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
@@ -20,7 +21,9 @@ fn after(hours: i64) -> String {
 }
 
 fn minutes_before(minutes: i64) -> String {
-    let time = Timestamp::now().checked_sub(SignedDuration::from_mins(minutes)).unwrap();
+    // Lists are sorted by these times, so equal ones must stay equal when a second passes.
+    static NOW: LazyLock<Timestamp> = LazyLock::new(Timestamp::now);
+    let time = NOW.checked_sub(SignedDuration::from_mins(minutes)).unwrap();
     Timestamp::from_second(time.as_second()).unwrap().to_string()
 }
 
