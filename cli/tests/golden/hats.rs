@@ -62,12 +62,8 @@ fn hats_are_printed_as_json_and_yaml() {
 #[test]
 fn the_wearer_at_a_time_is_shown() {
     let mut session = small();
-    let at = |minutes: i64| {
-        let ago = k8s_openapi::jiff::SignedDuration::from_mins(minutes);
-        k8s_openapi::jiff::Timestamp::now().checked_sub(ago).unwrap().to_string()
-    };
     let mut ask = |what: &str, minutes: i64, rest: &str| {
-        session.note(what).run(&format!("hats repair --cluster lab --at {}{rest}", at(minutes)));
+        session.note(what).run(&format!("hats repair --cluster lab --at {}{rest}", society::minutes_before(minutes)));
     };
     ask("worn", 28 * 60, "");
     ask("sticky", 26 * 60 + 25, "");

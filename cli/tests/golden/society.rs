@@ -20,7 +20,7 @@ fn after(hours: i64) -> String {
     minutes_before(-60 * hours - 30)
 }
 
-fn minutes_before(minutes: i64) -> String {
+pub fn minutes_before(minutes: i64) -> String {
     // Lists are sorted by these times, so equal ones must stay equal when a second passes.
     static NOW: LazyLock<Timestamp> = LazyLock::new(Timestamp::now);
     let time = NOW.checked_sub(SignedDuration::from_mins(minutes)).unwrap();
