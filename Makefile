@@ -15,7 +15,7 @@ try: rust
 test: rust go setup lint
 	cargo test --workspace --no-run
 	cargo test --workspace --no-run --test machine
-	$(MAKE) --jobs=2 --keep-going machines crates scripts
+	$(MAKE) --jobs=3 --keep-going machines crates scripts
 
 # The servers of the control plane collect their garbage less often.
 crates machines: export GOGC = 300

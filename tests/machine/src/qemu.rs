@@ -30,8 +30,9 @@ const TPM: &str = "tpm";
 /// What the kernel is told. A panic ends the machine, nothing waits for a person, and a start that is slow because the host is
 /// busy is no failure. Emulated, the kernel's tests of its own ciphers take from ten seconds to minutes, and udev waits for them.
 /// With random addresses, QEMU translates each program again at each start, which takes three times as long.
+/// With exact timers, `dummy_hcd` interrupts the machine 8,000 times a second for each phone.
 pub(crate) const KERNEL: &str = "console=ttyS0 panic=-1 quiet net.ifnames=0 mitigations=off systemd.show_status=0 \
-                      systemd.default_timeout_start_sec=900 cryptomgr.notests norandmaps";
+                      systemd.default_timeout_start_sec=900 cryptomgr.notests norandmaps highres=off";
 
 /// UEFI for virtual machines.
 pub(crate) const UEFI: &str = "/usr/share/ovmf/OVMF.fd";

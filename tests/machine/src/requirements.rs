@@ -7,7 +7,7 @@ use std::process::Command;
 use crate::qemu::UEFI;
 
 /// The programs that make and run a machine. `tests/setup` installs them.
-const PROGRAMS: [&str; 6] = ["qemu-system-x86_64", "qemu-img", "swtpm", "debootstrap", "mke2fs", "strip"];
+const PROGRAMS: [&str; 6] = ["qemu-system-x86_64", "qemu-img", "swtpm", "mmdebstrap", "mke2fs", "strip"];
 
 /// Why no machine can run here, in words for a person; `None` where one can.
 pub fn missing() -> Option<String> {
@@ -21,7 +21,7 @@ pub fn missing() -> Option<String> {
         return Some("UEFI for virtual machines is missing (ovmf): `tests/setup` installs it".to_owned());
     }
     let is_root = Command::new("id").arg("-u").output().is_ok_and(|output| output.stdout == b"0\n");
-    (!is_root).then(|| "debootstrap needs root".to_owned())
+    (!is_root).then(|| "making its image needs root".to_owned())
 }
 
 /// Debian keeps some of them where only root's `PATH` leads.

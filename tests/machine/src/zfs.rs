@@ -11,7 +11,7 @@ use crate::payload::Payload;
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/zfs/build");
 
-/// A payload with ZFS: programs, and the modules `spl.ko` and `zfs.ko` in `updates/dkms` of the kernel's.
+/// A payload with ZFS: programs, and the modules `spl.ko` and `zfs.ko` in `updates` of the kernel's.
 pub async fn zfs() -> Result<Payload> {
     let made = tokio::task::spawn_blocking(get);
     let mut payload = Payload::default();

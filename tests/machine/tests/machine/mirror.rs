@@ -21,7 +21,7 @@ const LAYOUTS: [(&str, [Partition; 4]); 2] =
     [("zfs-mirror-encrypted", mirror("crypto_LUKS")), ("zfs-mirror", mirror("zfs_member"))];
 
 /// Loads the modules; `depmod` over all others takes minutes where the machine is emulated.
-const START: &str = "cd /lib/modules/$(uname -r)/updates/dkms && insmod spl.ko && insmod zfs.ko";
+const START: &str = "cd /lib/modules/$(uname -r)/updates && insmod spl.ko && insmod zfs.ko";
 
 /// Where NixOS looks for pools (`boot.zfs.devNodes`).
 const IMPORT: &str = "zpool import -d /dev/disk/by-id -N system";

@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 use crate::can_run;
 use crate::enrollment::{is_ready, token};
-use crate::phones::{PROGRAM, devices};
+use crate::phones::{PROGRAM, adb_key, devices};
 use crate::society::Society;
 
 const BUILD: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../packages/debian/build");
@@ -26,7 +26,7 @@ const HAT: &str = "hat@repair.target";
 /// What an upgrade must leave as it is.
 const KEPT: &str = "sha256sum /etc/hatrack/* /var/lib/hatrack/kubeconfig";
 
-/// Packages of one program, as `make package` makes them but for the compiler's optimisation.
+/// Packages of one program, as `make package` makes them but for optimisation and compression.
 struct Packages(TempDir);
 
 impl Packages {
@@ -37,7 +37,7 @@ impl Packages {
         for version in VERSIONS {
             let mut build = Command::new(BUILD);
             build.args([programs.parent().unwrap(), folder.path()]).arg(version);
-            succeeds(build.env("DPKG_DEB_COMPRESSOR_TYPE", "gzip").env("DPKG_DEB_COMPRESSOR_LEVEL", "1"));
+            succeeds(build.env("DPKG_DEB_COMPRESSOR_TYPE", "none"));
         }
         Self(folder)
     }
@@ -66,6 +66,7 @@ async fn payload(packages: &Packages, society: &Society, name: &str, phones: &Ph
         payload.file(&brought(version), std::fs::read(packages.path(version)).unwrap()).unwrap();
     }
     payload.root_secret("/root/token.toml", token(society, name)).unwrap();
+    payload.root_secret("/root/adbkey", adb_key()).unwrap();
     payload
 }
 
@@ -110,9 +111,9 @@ async fn debian_package_joins_a_machine_and_is_upgraded_without_losing_its_state
 
 /// What the package says to do.
 async fn join(machine: &Machine) {
-    let files = "install -m 600 /root/token.toml /etc/hatrack/token.toml && \
+    let files = "install -m 600 /root/token.toml /root/adbkey /etc/hatrack && \
                  sed 's/^class = .*/class = \"phone-orchestrator\"/' /usr/share/doc/hatrack/examples/agent.toml \
-                 >/etc/hatrack/agent.toml && adb keygen /etc/hatrack/adbkey";
+                 >/etc/hatrack/agent.toml";
     machine.run(files).await.unwrap();
     machine.run("systemctl start hatrack-adb hatrack-agent").await.unwrap();
 }
@@ -145,5 +146,9 @@ async fn remove(machine: &Machine) {
 }
 
 fn lint(package: &Path) {
-    succeeds(Command::new("lintian").args(["--allow-root", "--fail-on", "error,warning"]).arg(package));
+    // lintian refuses a package without compression.
+    let (files, compressed) = (package.with_extension("files"), package.with_extension("gzip.deb"));
+    succeeds(Command::new("dpkg-deb").arg("--raw-extract").args([package, &files]));
+    succeeds(Command::new("dpkg-deb").args(["-Zgzip", "-z1", "--build"]).args([&files, &compressed]));
+    succeeds(Command::new("lintian").args(["--allow-root", "--fail-on", "error,warning"]).arg(compressed));
 }

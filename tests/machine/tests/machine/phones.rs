@@ -1,6 +1,7 @@
 //! Twenty USB devices that the machine's kernel enumerates, Debian's adb server over them, and the agent's object in the cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use hatrack_api::ClusterNode;
@@ -102,9 +103,16 @@ impl Box20 {
     }
 }
 
-/// Starts the adb server, whose key is a secret of the flake's.
-pub const START_ADB: &str =
-    "mkdir -p /run/secrets && adb keygen /run/secrets/adb-key && udevadm control --reload && systemctl start adb";
+pub const START_ADB: &str = "udevadm control --reload && systemctl start adb";
+
+/// A new key for an adb server. An emulated machine needs seconds to make one.
+pub fn adb_key() -> Vec<u8> {
+    let folder = tempfile::tempdir().unwrap();
+    let key = folder.path().join("key");
+    let made = Command::new("adb").arg("keygen").arg(&key).output().unwrap();
+    assert!(made.status.success(), "{made:?}");
+    std::fs::read(key).unwrap()
+}
 
 /// An agent that does not start by itself, and tries again soon what has failed.
 fn agent(name: &str) -> AgentFiles {
@@ -118,6 +126,7 @@ pub fn payload(cluster: &Cluster, agent: &AgentFiles, phones: &Phones) -> Payloa
     phones.add_to(&mut payload, PROGRAM.as_ref()).unwrap();
     payload.file("/etc/systemd/system/adb.service", text("phones-1", "adb.service").unwrap()).unwrap();
     payload.file("/etc/udev/rules.d/99-local.rules", text("phones-1", "hatrack.rules").unwrap()).unwrap();
+    payload.root_secret("/run/secrets/adb-key", adb_key()).unwrap();
     payload.link("/nix/store/android-tools/bin", "/usr/bin").unwrap();
     payload
 }

@@ -16,6 +16,9 @@ use crate::phones::{START_ADB, payload};
 use crate::report::report;
 use crate::society::Society;
 
+/// Each question keeps an emulated machine busy for a fifth of a second.
+const POLL: Duration = Duration::from_secs(1);
+
 /// A hat that needs a phone.
 fn needs_a_phone() -> Value {
     let selectors = ["device.health.state == 'Ready'"];
@@ -94,7 +97,7 @@ impl Wardrobe {
         let show = format!("systemctl show -P ActiveState {unit}");
         let polled = async {
             while self.run(&show).await.trim() != state {
-                sleep(Duration::from_millis(200)).await;
+                sleep(POLL).await;
             }
         };
         soon(&format!("{unit} {state}"), polled).await;
@@ -252,7 +255,7 @@ async fn the_agent_is_killed_while_it_starts_a_target(wardrobe: &Wardrobe, hat: 
     wardrobe.run("systemctl kill -s KILL hatrack-agent").await;
     let again = async {
         while [&killed, "0\n"].contains(&&*wardrobe.run(agent).await) {
-            sleep(Duration::from_millis(200)).await;
+            sleep(POLL).await;
         }
     };
     soon("the agent is started again", timed("the agent was killed, the next one runs", again)).await;
