@@ -17,6 +17,9 @@ test: rust go setup lint
 	cargo test --workspace --no-run --test machine
 	$(MAKE) --jobs=3 --keep-going machines crates scripts
 
+# With huge pages, rustc is a little faster.
+test: export MALLOC_CONF = thp:always
+
 # The servers of the control plane collect their garbage less often.
 crates machines: export GOGC = 300
 

@@ -111,7 +111,11 @@ impl Observer {
         loop {
             debounce.scanned(Instant::now());
             let cause = self.trigger().await;
-            sleep(debounce.wait(Instant::now())).await;
+            let wait = debounce.wait(Instant::now());
+            // Even a sleep of zero lasts until the timer's next tick.
+            if !wait.is_zero() {
+                sleep(wait).await;
+            }
             self.scan(cause, None).await;
         }
     }

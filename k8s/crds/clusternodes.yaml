@@ -201,15 +201,8 @@ spec:
                     attributes:
                       additionalProperties:
                         description: Value of an attribute, as in DRA's `DeviceAttribute`. Exactly one field is set.
-                        oneOf:
-                        - required:
-                          - string
-                        - required:
-                          - int
-                        - required:
-                          - bool
-                        - required:
-                          - version
+                        maxProperties: 1
+                        minProperties: 1
                         properties:
                           bool:
                             description: A boolean.

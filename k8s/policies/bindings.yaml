@@ -25,6 +25,12 @@ spec:
         operations: [CREATE, UPDATE]
         resources: [hatbindings]
         scope: "*"
+  # The operator's updates would pass every validation, and each request waits for one of them.
+  matchConditions:
+    - name: no-update-by-the-operator
+      expression: >-
+        request.operation == 'CREATE' ||
+        !(request.userInfo.username in ['society:operator', 'system:serviceaccount:society-system:hatrack-operator'])
   variables:
     - name: trustDomain
       expression: params.spec.?trustDomain.orValue('cluster.local')

@@ -12,9 +12,13 @@ spec:
         operations: [UPDATE]
         resources: [hats/status, hatbindings/status, hatpolicies/status]
         scope: "*"
+  # As a condition, because the API server also computes the message of a validation that passes.
+  matchConditions:
+    - name: not-by-the-operator
+      expression: >-
+        !(request.userInfo.username in ['society:operator', 'system:serviceaccount:society-system:hatrack-operator'])
   validations:
-    - expression: >-
-        request.userInfo.username in ['society:operator', 'system:serviceaccount:society-system:hatrack-operator']
+    - expression: "false"
       messageExpression: >-
         request.userInfo.username + ' may not write the status of ' + request.resource.resource + ': only the operator may'
       message: only the operator may write the status of a Hat, a HatBinding or the HatPolicy

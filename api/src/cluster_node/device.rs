@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use schemars::JsonSchema;
+use schemars::{JsonSchema, Schema, json_schema};
 use serde::{Deserialize, Serialize};
 
 /// A device of the machine. A device that is present but cannot be used is listed as `Unusable`.
@@ -75,6 +75,7 @@ impl DeviceClass {
 /// Value of an attribute, as in DRA's `DeviceAttribute`. Exactly one field is set.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
+#[schemars(transform = exactly_one_property)]
 pub enum Attribute {
     /// A string of at most 64 characters.
     String(#[schemars(length(max = 64))] String),
@@ -84,6 +85,23 @@ pub enum Attribute {
     Bool(bool),
     /// A semantic version (semver.org 2.0.0).
     Version(#[schemars(length(max = 64))] String),
+}
+
+/// Replaces the `oneOf` of an enum's schema by a count of properties. The API server would validate each of a machine's hundreds of
+/// attributes once for every variant, at each write.
+fn exactly_one_property(schema: &mut Schema) {
+    let variants = schema.remove("oneOf").unwrap_or_default();
+    let mut properties = serde_json::Map::new();
+    for variant in variants.as_array().into_iter().flatten() {
+        for (name, mut property) in variant["properties"].as_object().cloned().unwrap_or_default() {
+            property["description"] = variant["description"].clone();
+            properties.insert(name, property);
+        }
+    }
+    let description = schema.remove("description");
+    *schema = json_schema!({
+        "description": description, "type": "object", "properties": properties, "minProperties": 1, "maxProperties": 1,
+    });
 }
 
 impl Attribute {

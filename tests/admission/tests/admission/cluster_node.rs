@@ -61,6 +61,7 @@ async fn the_schema_refuses_what_no_agent_may_write() {
             json!({"devices": [device(json!({"attributes": {"a": {"int": 1, "bool": true}}}))]}),
             "attributes",
         ),
+        ("unknown kind", json!({"devices": [device(json!({"attributes": {"a": {"float": 1}}}))]}), "attributes"),
         ("no kind", json!({"devices": [device(json!({"attributes": {"a": {}}}))]}), "attributes"),
         (
             "long text",
