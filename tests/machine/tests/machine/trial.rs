@@ -88,7 +88,7 @@ async fn a_new_system_becomes_the_boot_default_only_if_the_machine_is_as_good_as
     payload.file("/etc/hostname", &name).unwrap();
     payload.borrow("/usr/bin/curl").unwrap();
     payload.link("/etc/systemd/system/multi-user.target.wants/ssh.service", "/lib/systemd/system/ssh.service").unwrap();
-    payload.file("/etc/ssh/sshd_config.d/light.conf", "UsePAM no\nKexAlgorithms curve25519-sha256\n").unwrap();
+    payload.file("/etc/ssh/sshd_config.d/light.conf", "UsePAM no\n").unwrap();
     payload
         .root_secret("/root/.ssh/authorized_keys", desk.shell("ssh-keygen -qt ed25519 -N '' -f key; cat key.pub").await)
         .unwrap();
