@@ -1,5 +1,6 @@
 //! The disk that machines start from: Debian, made by `image/build` once and cached.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -46,6 +47,13 @@ impl Image {
     /// A folder with the packages with which modules for the kernel are built.
     pub(crate) fn headers(&self) -> PathBuf {
         self.folder.join("headers")
+    }
+
+    /// The names of those packages, which have the kernel's version in them.
+    pub(crate) fn kernel_version(&self) -> Result<String> {
+        let packages = fs::read_dir(self.headers()).context("cannot list the kernel's headers")?;
+        let names = packages.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
+        Ok(names.collect::<Result<BTreeSet<_>>>()?.into_iter().collect())
     }
 
     /// A raw disk with one file system and no partitions. Nobody writes to it.
