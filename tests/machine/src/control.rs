@@ -5,8 +5,6 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
-use base64::Engine as _;
-use base64::prelude::BASE64_STANDARD;
 use serde_json::json;
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::UnixStream;
@@ -99,24 +97,35 @@ async fn is_open(qemu: &Qemu) -> Result<bool> {
 /// Sends a command, and returns the token that its answer will have.
 async fn send(stream: &mut BufReader<UnixStream>, command: &str) -> Result<String> {
     let token = format!("{:016x}", fastrand::u64(..));
-    let line = format!("{token} {}\n", BASE64_STANDARD.encode(command));
+    let line = format!("{token} {}\n", command.replace('\\', r"\\").replace('\n', r"\n"));
     stream.write_all(line.as_bytes()).await.context("the control port is closed")?;
     Ok(token)
 }
 
 /// The answer with one of these tokens; others belong to commands that nobody waits for any more.
 async fn receive(stream: &mut BufReader<UnixStream>, tokens: &[String]) -> Result<Answer> {
+    let token = loop {
+        let line = read_line(stream).await?;
+        if let Some(token) = tokens.iter().find(|token| line.trim_end() == *token) {
+            break token;
+        }
+    };
+    let mut output = String::new();
     loop {
-        let mut line = String::new();
-        if stream.read_line(&mut line).await.context("the control port is broken")? == 0 {
-            bail!("the machine is gone");
+        let line = read_line(stream).await?;
+        if let Some(status) = line.strip_prefix(token) {
+            // The line break before the last line is not the command's.
+            output.pop();
+            return Ok(Answer { status: status.trim().parse().context("an answer without a status")?, output });
         }
-        let mut words = line.split_whitespace();
-        if !words.next().is_some_and(|word| tokens.iter().any(|token| token == word)) {
-            continue;
-        }
-        let status = words.next().and_then(|word| word.parse().ok()).context("an answer without a status")?;
-        let output = BASE64_STANDARD.decode(words.next().unwrap_or_default()).context("an answer that is no base64")?;
-        return Ok(Answer { status, output: String::from_utf8_lossy(&output).into_owned() });
+        output.push_str(&line);
     }
+}
+
+async fn read_line(stream: &mut BufReader<UnixStream>) -> Result<String> {
+    let mut line = Vec::new();
+    if stream.read_until(b'\n', &mut line).await.context("the control port is broken")? == 0 {
+        bail!("the machine is gone");
+    }
+    Ok(String::from_utf8_lossy(&line).into_owned())
 }

@@ -112,7 +112,7 @@ impl Machine {
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).context("the host's clock is wrong")?;
         let awake = format!(
             "date -s @{}.{:03} && busybox hwclock -w -u && \
-             blockdev --flushbufs /dev/vdb && tar -x -C / -f /dev/vdb && systemctl daemon-reload",
+             blockdev --flushbufs /dev/vdb && tar -x -b 2048 -C / -f /dev/vdb && systemctl daemon-reload",
             now.as_secs(),
             now.subsec_millis()
         );

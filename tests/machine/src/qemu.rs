@@ -31,8 +31,10 @@ const TPM: &str = "tpm";
 /// busy is no failure. Emulated, the kernel's tests of its own ciphers take from ten seconds to minutes, and udev waits for them.
 /// With random addresses, QEMU translates each program again at each start, which takes three times as long.
 /// With exact timers, `dummy_hcd` interrupts the machine 8,000 times a second for each phone.
+/// The last line turns off hardening and accounting that no test looks at.
 pub(crate) const KERNEL: &str = "console=ttyS0 panic=-1 quiet net.ifnames=0 mitigations=off systemd.show_status=0 \
-                      systemd.default_timeout_start_sec=900 cryptomgr.notests norandmaps highres=off";
+                      systemd.default_timeout_start_sec=900 cryptomgr.notests norandmaps highres=off \
+                      init_on_alloc=0 hardened_usercopy=off rodata=off cgroup.memory=nokmem psi=0 audit=0 apparmor=0";
 
 /// UEFI for virtual machines.
 pub(crate) const UEFI: &str = "/usr/share/ovmf/OVMF.fd";

@@ -23,6 +23,7 @@ async fn a_restored_machine_answers_and_knows_the_time() {
         assert!(guest.abs_diff(host) < 60, "{guest} in the machine, {host} on the host");
         let refused = machine.try_run("echo no; exit 3").await.unwrap();
         assert_eq!((refused.status, refused.output.as_str()), (3, "no\n"));
+        assert_eq!(machine.run("printf %s ' a\\n\n\n%b\\c ü'").await.unwrap(), " a\\n\n\n%b\\c ü");
         assert_eq!(machine.run("ls /sys/class/udc | wc -l").await.unwrap(), "20\n");
     }
 }

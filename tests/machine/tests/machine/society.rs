@@ -17,12 +17,13 @@ use tokio::time::sleep;
 
 use crate::cluster::{Cluster, MANIFESTS, soon, until};
 
-/// What an operator is told beside where the API server is. The Lease of an agent in an emulated machine may be late.
+/// What an operator is told beside where the API server is. The Lease of an agent in an emulated machine may be late. The operator runs
+/// alone and for as long as all tests, so it renews its own Lease rarely.
 const PERIODS: &str = r#"
 [leader]
-period = "100ms"
-deadline = "5s"
-duration = "6s"
+period = "10s"
+deadline = "5m"
+duration = "6m"
 [nodes]
 lease = "20s"
 stop = "5s"
