@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::hat::Authority;
 
-/// The finalizer that keeps a deleted binding until its end is recorded and its authority is revoked.
+/// The finalizer that keeps a deleted binding until its end is recorded and its authority is revoked. The operator adds it to a
+/// binding that was created without it.
 pub const FINALIZER: &str = "society.zeta.io/swap-off";
 
 /// Pattern of a SPIFFE id: a trust domain and at least one path segment (SPIFFE-ID 2.1 and 2.2).
@@ -260,6 +261,7 @@ impl Phase {
 /// Observed state of the request, written by the operator.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-map-type" = "atomic"))]
 pub struct HatBindingStatus {
     /// Phase of the request.
     #[serde(default)]

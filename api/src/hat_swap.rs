@@ -43,6 +43,7 @@ use crate::hat_binding::{Phase, SPIFFE_ID_PATTERN};
 )]
 #[x_kube(validation = Rule::new("self == oldSelf").message("a HatSwap is immutable: it says what happened"))]
 #[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-map-type" = "atomic"))]
 #[allow(clippy::duplicated_attributes, reason = "printer columns may have the same type")]
 pub struct HatSwapSpec {
     /// Name of the hat.

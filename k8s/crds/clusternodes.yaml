@@ -381,6 +381,7 @@ spec:
                 required:
                 - hostname
                 type: object
+                x-kubernetes-map-type: atomic
               interfaces:
                 description: Physical network interfaces, sorted by name.
                 items:
@@ -618,6 +619,7 @@ spec:
                 - cpu
                 - kernelVersion
                 type: object
+                x-kubernetes-map-type: atomic
               worn:
                 description: State of each assigned hat on the machine. Written by the agent.
                 items:

@@ -193,6 +193,7 @@ spec:
             - occurredAt
             - wearer
             type: object
+            x-kubernetes-map-type: atomic
             x-kubernetes-validations:
             - message: "a HatSwap is immutable: it says what happened"
               rule: self == oldSelf

@@ -25,7 +25,7 @@ spec:
         operations: [CREATE, UPDATE]
         resources: [hatbindings]
         scope: "*"
-  # The operator's updates would pass every validation, and each request waits for one of them.
+  # The operator adds and removes the finalizer. Other validations apply only to new bindings.
   matchConditions:
     - name: no-update-by-the-operator
       expression: >-
@@ -54,14 +54,10 @@ spec:
       expression: "variables.path == '' ? variables.wearer : 'spiffe://' + variables.trustDomain + variables.path"
     - name: verb
       expression: "variables.caller == variables.wearer ? 'wear' : 'assign'"
-    - name: isOperator
-      expression: >-
-        request.userInfo.username in ['society:operator', 'system:serviceaccount:society-system:hatrack-operator']
     - name: isKept
       expression: "'society.zeta.io/swap-off' in object.metadata.?finalizers.orValue([])"
     - name: wasKept
-      expression: >-
-        request.operation == 'UPDATE' && 'society.zeta.io/swap-off' in oldObject.metadata.?finalizers.orValue([])
+      expression: "'society.zeta.io/swap-off' in oldObject.metadata.?finalizers.orValue([])"
   validations:
     # Limits apply to the SPIFFE id, but the service account gets the authority: with several ids, an account could evade its limits.
     - expression: request.operation != 'CREATE' || variables.account == variables.wearer
@@ -77,8 +73,9 @@ spec:
         ' to the hat ' + object.spec.hat + ': that takes the verb ' + variables.verb + ' on it'
       message: binding yourself to a hat requires the verb wear on the hat, binding somebody else the verb assign
       reason: Forbidden
-    # The finalizer keeps a binding until the operator has recorded its end and revoked its authority.
-    - expression: variables.isOperator || variables.isKept == variables.wasKept
+    # The finalizer keeps a binding until the operator has recorded its end and revoked its authority. A new binding may have it already, which
+    # saves the operator a write.
+    - expression: request.operation == 'CREATE' || variables.isKept == variables.wasKept
       message: only the operator adds or removes the finalizer society.zeta.io/swap-off
       reason: Forbidden
 ---

@@ -102,6 +102,7 @@ impl ClusterNodeStatus {
 /// Host name, ids and addresses of a machine.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-map-type" = "atomic"))]
 pub struct Identity {
     /// Host name (`/proc/sys/kernel/hostname`).
     #[schemars(length(max = 253))]
@@ -123,6 +124,7 @@ pub struct Identity {
 /// Hardware and operating system of a machine.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-map-type" = "atomic"))]
 pub struct System {
     /// Architecture as in `uname -m`: `x86_64` or `aarch64`.
     #[schemars(length(max = 32))]

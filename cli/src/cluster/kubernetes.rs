@@ -9,6 +9,7 @@ use std::fmt::Debug;
 use std::io;
 use std::time::Duration;
 
+use hatrack_api::hat_binding::FINALIZER;
 use hatrack_api::{ClusterNode, HatBinding, HatSwap, SYSTEM_NAMESPACE};
 use k8s_openapi::api::authentication::v1::SelfSubjectReview;
 use k8s_openapi::api::authorization::v1::{ResourceAttributes, SelfSubjectAccessReview, SelfSubjectAccessReviewSpec};
@@ -373,10 +374,20 @@ impl Kubernetes {
     }
 
     /// Creates a binding.
+    /// Creates a binding with the finalizer, so that the operator need not write it.
     pub async fn request(&self, request: &HatRequest) -> Result<HatBinding, Error> {
         let params = PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
         let bindings = self.bindings_api(Some(&request.namespace));
-        bindings.create(&params, &request.binding()).await.map_err(failed("create the binding"))
+        let mut binding = request.binding();
+        binding.finalizers_mut().push(FINALIZER.to_owned());
+        let created = match bindings.create(&params, &binding).await {
+            // The admission policy of an older `k8s/`.
+            Err(kube::Error::Api(status)) if status.code == FORBIDDEN && status.message.contains(FINALIZER) => {
+                bindings.create(&params, &request.binding()).await
+            }
+            created => created,
+        };
+        created.map_err(failed("create the binding"))
     }
 
     /// Deletes a binding, but not a newer one of the same name.

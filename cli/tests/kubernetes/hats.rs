@@ -3,10 +3,13 @@
 use std::path::PathBuf;
 
 use hatrack_admission_tests::caller::Caller;
-use hatrack_api::{Hat, HatBinding};
+use hatrack_admission_tests::eventually;
+use hatrack_api::hat_binding::FINALIZER;
+use hatrack_api::{GROUP, Hat, HatBinding};
 use hatrack_testbed::unique;
+use k8s_openapi::api::admissionregistration::v1::{ValidatingAdmissionPolicy, ValidatingAdmissionPolicyBinding};
 use kube::Api;
-use kube::api::{ListParams, Patch, PatchParams, PostParams};
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
 
 use super::{Cluster, Ended, PATIENCE, run};
@@ -57,7 +60,7 @@ impl Stage {
 
     /// Waits for the binding of the hat.
     pub async fn asked(&self) -> HatBinding {
-        hatrack_admission_tests::eventually("the hat is requested", async || {
+        eventually("the hat is requested", async || {
             let bindings = self.bindings.list(&ListParams::default()).await.unwrap();
             bindings.items.into_iter().find(|binding| binding.spec.hat == self.hat)
         })
@@ -67,6 +70,13 @@ impl Stage {
     pub async fn decide(&self, name: &str, status: Value) {
         let patch = Patch::Merge(json!({"status": status}));
         self.as_operator.patch_status(name, &PatchParams::default(), &patch).await.unwrap();
+    }
+
+    /// Removes the finalizer, as the operator does. Returns whether the binding is gone then, because it was deleted.
+    pub async fn lets_go(&self, name: &str) -> bool {
+        let patch = Patch::Merge(json!({"metadata": {"finalizers": null}}));
+        self.as_operator.patch(name, &PatchParams::default(), &patch).await.unwrap();
+        self.bindings.get_opt(name).await.unwrap().is_none()
     }
 }
 
@@ -101,8 +111,41 @@ async fn a_hat_is_requested_only_with_a_spiffe_id_and_the_verb_wear() {
     assert_eq!(listed.stdout, format!("hatbinding.society.zeta.io/{name}\n"));
 
     assert_eq!(ada.run(&format!("release {name}")).await.code, 0);
-    assert!(stage.bindings.get_opt(&name).await.unwrap().is_none());
+    assert!(stage.lets_go(&name).await);
     assert_eq!(ada.run(&format!("release {name}")).await.code, 1);
+}
+
+#[tokio::test]
+async fn a_request_has_the_finalizer_unless_an_older_policy_refuses_that() {
+    let stage = Stage::with_a_hat(json!({"authority": {}})).await;
+    let ada = Person::known(&stage.cluster).await;
+    ada.caller.may("wear", &stage.hat).await;
+    let finalizers = async || {
+        let name = unique("mine");
+        let asked = ada.run(&format!("wear {} --name {name}", stage.hat)).await;
+        assert_eq!(asked.code, 0, "{}", asked.stderr);
+        stage.binding(&name).await.metadata.finalizers.unwrap_or_default()
+    };
+    assert_eq!(finalizers().await, [FINALIZER]);
+
+    // What f8244fb demands of a new binding, for this hat alone.
+    let metadata = json!({"name": stage.hat});
+    let rule =
+        json!({"apiGroups": [GROUP], "apiVersions": ["*"], "operations": ["CREATE"], "resources": ["hatbindings"]});
+    let validation = json!({
+        "expression": format!("object.spec.hat != '{}' || !has(object.metadata.finalizers)", stage.hat),
+        "message": "only the operator adds or removes the finalizer society.zeta.io/swap-off", "reason": "Forbidden",
+    });
+    let policy = json!({"metadata": metadata, "spec": {"matchConstraints": {"resourceRules": [rule]}, "validations": [validation]}});
+    let bound = json!({"metadata": metadata, "spec": {"policyName": stage.hat, "validationActions": ["Deny"]}});
+    let (admin, new) = (stage.cluster.plane.admin().await.unwrap(), PostParams::default());
+    let policies: Api<ValidatingAdmissionPolicy> = Api::all(admin.clone());
+    let bindings: Api<ValidatingAdmissionPolicyBinding> = Api::all(admin);
+    policies.create(&new, &serde_json::from_value(policy).unwrap()).await.unwrap();
+    bindings.create(&new, &serde_json::from_value(bound).unwrap()).await.unwrap();
+    eventually("a request without the finalizer", async || finalizers().await.is_empty().then_some(())).await;
+    bindings.delete(&stage.hat, &DeleteParams::default()).await.unwrap();
+    policies.delete(&stage.hat, &DeleteParams::default()).await.unwrap();
 }
 
 #[tokio::test]

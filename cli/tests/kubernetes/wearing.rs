@@ -107,10 +107,6 @@ async fn staged() -> (Stage, Person) {
     (stage, ada)
 }
 
-async fn is_gone(stage: &Stage, name: &str) -> bool {
-    stage.bindings.get_opt(name).await.unwrap().is_none()
-}
-
 #[tokio::test]
 async fn the_command_runs_while_the_hat_is_worn() {
     let (stage, ada) = staged().await;
@@ -122,7 +118,7 @@ async fn the_command_runs_while_the_hat_is_worn() {
     let (code, said) = first.ended().await;
     assert_eq!(code, 7, "{said}");
     assert!(said.contains("is worn"), "{said}");
-    assert!(is_gone(&stage, &name).await, "the hat is taken off");
+    assert!(stage.lets_go(&name).await, "the hat is taken off");
 
     let second = Wearing::worn(&stage, &ada.kubeconfig, active()).await;
     stage.bindings.delete(&second.name, &DeleteParams::default()).await.unwrap();
@@ -140,7 +136,7 @@ async fn a_signal_withdraws_a_request_or_is_passed_to_the_command() {
         waiting.tell(signal);
         let (ended, said) = waiting.ended().await;
         assert_eq!(ended, code, "{said}");
-        assert!(is_gone(&stage, &name).await, "{signal}: the request is withdrawn");
+        assert!(stage.lets_go(&name).await, "{signal}: the request is withdrawn");
     }
     for (signal, code) in [(Signal::SIGTERM, 3), (Signal::SIGINT, 4)] {
         let running = Wearing::worn(&stage, &ada.kubeconfig, active()).await;
@@ -148,7 +144,7 @@ async fn a_signal_withdraws_a_request_or_is_passed_to_the_command() {
         running.tell(signal);
         let (ended, said) = running.ended().await;
         assert_eq!(ended, code, "{said}");
-        assert!(is_gone(&stage, &name).await, "{signal}: the hat is taken off");
+        assert!(stage.lets_go(&name).await, "{signal}: the hat is taken off");
     }
 }
 
@@ -172,7 +168,7 @@ async fn a_hat_on_another_machine_is_refused() {
     let (code, said) = refused.ended().await;
     assert_eq!(code, 1, "{said}");
     assert!(said.contains(&format!("is worn on the node `{elsewhere}`, which is not this machine")), "{said}");
-    assert!(is_gone(&stage, &name).await, "the hat is taken off");
+    assert!(stage.lets_go(&name).await, "the hat is taken off");
 
     let mut worn = Wearing::ask(&stage, &ada.kubeconfig, "/usr/bin/printenv HATRACK_NODE").await;
     stage.decide(&worn.name, on(&here)).await;
@@ -214,7 +210,7 @@ async fn the_hat_is_taken_off_when_an_unreachable_cluster_is_back() {
     let (code, said) = worn.ended().await;
     assert_eq!(code, 3, "{said}");
     assert!(!said.contains("still worn"), "{said}");
-    assert!(is_gone(&stage, &name).await, "the hat is taken off");
+    assert!(stage.lets_go(&name).await, "the hat is taken off");
 }
 
 #[tokio::test]

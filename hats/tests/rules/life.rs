@@ -27,6 +27,17 @@ fn deleted_binding_is_recorded_before_it_is_removed() {
     assert!(stage.world.binding(&uid).is_none());
 }
 
+#[test]
+fn binding_that_comes_with_the_finalizer_takes_two_writes() {
+    let mut stage = Stage::new();
+    stage.hat("observer", json!({}));
+    let uid = stage.ask("observer", "ann");
+    stage.change(&uid, |binding| binding.metadata.finalizers = Some(vec![FINALIZER.to_owned()]));
+    let mut actions = stage.settle();
+    actions.retain(|action| matches!(action, Action::Finalize { .. } | Action::Record(_) | Action::SetStatus { .. }));
+    assert!(matches!(actions[..], [Action::Record(_), Action::SetStatus { .. }]), "{actions:#?}");
+}
+
 /// In a folder, people can edit a status.
 #[test]
 fn binding_with_an_unrecorded_status_can_end() {

@@ -1,6 +1,7 @@
 //! People, who request, co-sign, judge and delete bindings, clear statuses, and change hats, Umwelts and the policy.
 
 use fastrand::Rng;
+use hatrack_api::hat_binding::FINALIZER;
 use hatrack_api::{Hat, HatBinding};
 use hatrack_hats::Uid;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -68,6 +69,8 @@ fn ask_for(cluster: &mut Cluster, rng: &mut Rng, hat: &str) {
     binding.metadata.namespace = Some("default".to_owned());
     binding.metadata.uid = Some(uid.clone());
     binding.metadata.creation_timestamp = Some(Time(cluster.now.wall));
+    // `hatrack wear` sends the finalizer, most manifests do not.
+    binding.metadata.finalizers = cluster.asked.is_multiple_of(2).then(|| vec![FINALIZER.to_owned()]);
     cluster.put_binding(&uid, binding);
 }
 

@@ -9,12 +9,12 @@ use hatrack_fixtures::released::{self, must_have};
 use hatrack_testbed::{Options, manifests, soon};
 use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
-use kube::api::{Patch, PatchParams, PostParams};
+use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
 use kube::{Api, Client};
 use serde_json::{Value, json};
 use tokio::time::{Duration, sleep};
 
-use crate::cluster::{Bench, Cluster, MANIFESTS, phase_of, until};
+use crate::cluster::{Bench, Cluster, MANIFESTS, gone, phase_of, until};
 use crate::program::PROGRAM;
 
 #[test]
@@ -85,6 +85,10 @@ async fn cluster_of_the_release_continues_with_the_current_operator() {
         let lost: Vec<_> = then.difference(&now).collect();
         assert!(lost.is_empty(), "{kind} {name} has lost {lost:#?}");
     }
+
+    // The release owned each field of a status, which is now owned as a whole.
+    bindings.delete("lookout", &DeleteParams::default()).await.unwrap();
+    gone(&bindings, "lookout").await;
 }
 
 /// Removes the fields that change with time or with the current manifests.

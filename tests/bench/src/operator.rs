@@ -4,7 +4,9 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
+use futures::future::try_join_all;
 use hatrack_api::access::OPERATOR_USER;
+use hatrack_api::{GROUP, VERSION};
 use hatrack_testbed::ControlPlane;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -27,13 +29,32 @@ pub(crate) async fn measure(table: &mut Table, plane: &ControlPlane) -> Result<(
     let operator = Operator::at_rest(plane, &society).await?;
     burst(&society, BINDINGS).await?;
     drop(operator);
+    let bare = bare_lists(&society).await?.as_secs_f64();
     let began = Instant::now();
     let operator = Operator::start(plane, FOR_EVER)?;
     operator.knows_everything().await?;
-    let beside = format!("with {BINDINGS} bindings and their records; elsewhere: nfd-master 54 s");
+    let beside = format!("{bare:.3} s to list them and {BINDINGS} bindings unparsed; elsewhere: nfd-master 54 s");
     table.at_most("start -> 1,000 machines known", 1.0, began.elapsed().as_secs_f64(), "s", beside);
     table.at_most("memory at 1,000 machines (RSS)", 100.0, operator.resident_megabytes()?, "MB", String::new());
     Ok(())
+}
+
+/// The time that the API server takes to send the large kinds that an operator has to know, side by side.
+async fn bare_lists(society: &Society) -> Result<Duration> {
+    let ours = ["clusternodes", "hatbindings", "hatswaps"].map(|kind| format!("/apis/{GROUP}/{VERSION}/{kind}"));
+    let others = [
+        "/apis/coordination.k8s.io/v1/leases",
+        "/apis/rbac.authorization.k8s.io/v1/roles",
+        "/apis/rbac.authorization.k8s.io/v1/rolebindings",
+    ];
+    let began = Instant::now();
+    try_join_all(
+        ours.iter().map(String::as_str).chain(others).map(async |path| {
+            anyhow::Ok(society.admin().request_text(http::Request::get(path).body(Vec::new())?).await?)
+        }),
+    )
+    .await?;
+    Ok(began.elapsed())
 }
 
 /// A running operator with its own certificate; it ends with this value.

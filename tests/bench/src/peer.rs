@@ -11,9 +11,14 @@ use crate::society::{GPUS, Society, Wearer};
 use crate::table::Table;
 use crate::workload::{Workload, burst, singles};
 
-/// Numbers of machines, and who asks. A pod gets no role, so a person is the closer comparison.
-pub(crate) const ROUNDS: [(usize, Wearer); 4] =
-    [(50, Wearer::Person), (50, Wearer::ServiceAccount), (1000, Wearer::Person), (1000, Wearer::ServiceAccount)];
+/// Numbers of machines, who asks, and whether a request comes with the finalizer. A pod gets no role, so a person is the closer comparison.
+pub(crate) const ROUNDS: [(usize, Wearer, bool); 5] = [
+    (50, Wearer::Person, true),
+    (50, Wearer::ServiceAccount, true),
+    (50, Wearer::Person, false),
+    (1000, Wearer::Person, true),
+    (1000, Wearer::ServiceAccount, true),
+];
 
 /// Requests that open connections and fill caches before anything is timed.
 const WARM_UP: usize = 32;
@@ -24,9 +29,10 @@ const BURST: usize = 1000;
 pub(crate) async fn measure(
     table: &mut Table,
     plane: &ControlPlane,
-    (machines, wearer): (usize, Wearer),
+    (machines, wearer, has_finalizer): (usize, Wearer, bool),
 ) -> Result<()> {
     let society = Society::install(plane, wearer).await?;
+    let society = if has_finalizer { society } else { society.without_finalizer() };
     society.join(machines).await?;
     let bare = society.bare_writes().await?;
     let (their_times, their_rate) = run(&Scheduler::start(plane, society.admin(), machines).await?, machines).await?;
@@ -35,23 +41,20 @@ pub(crate) async fn measure(
     drop(operator);
     let ceiling = burst(&Replay::new(plane, &society).await?, BURST).await?;
 
-    // The binding, its finalizer, record and status; then a role and its binding.
+    // The binding, its record and status; then a role and its binding.
     let (who, writes) = match wearer {
-        Wearer::Person => ("people", 4.0),
-        Wearer::ServiceAccount => ("service accounts", 6.0),
+        Wearer::Person => ("people", 3.0),
+        Wearer::ServiceAccount => ("service accounts", 5.0),
     };
+    let (how, writes) = if has_finalizer { ("", writes) } else { (", no finalizer", writes + 1.0) };
     let peer = |figure: String| format!("kube-scheduler {figure}");
-    let title = format!("Active per second, {machines} machines, {who}");
+    let title = format!("Active per second, {machines} machines, {who}{how}");
     table.beside(&title, format!("{rate:.0}/s"), peer(format!("{their_rate:.0}/s")));
     table.at_least("  times kube-scheduler", 3.0, rate / their_rate, "x", String::new());
     let baseline = format!("{bare:.0} bare writes/s, {writes} writes for a binding");
     table.at_least("  share of the bare write rate", 50.0, 100.0 * rate * writes / bare, "%", baseline);
     let baseline = format!("{ceiling:.0}/s, {:.1} times kube-scheduler", ceiling / their_rate);
-    table.beside(
-        "  share of its four writes without an operator",
-        format!("{:.0} %", 100.0 * rate / ceiling),
-        baseline,
-    );
+    table.beside("  share of its writes without an operator", format!("{:.0} %", 100.0 * rate / ceiling), baseline);
     let quantile = |times: &Sample, share| format!("{:.1} ms", times.quantile(share));
     table.beside("  created -> Active, median", quantile(&times, 0.5), peer(quantile(&their_times, 0.5)));
     table.at_most("  created -> Active, p99", 1000.0, times.quantile(0.99), "ms", peer(quantile(&their_times, 0.99)));

@@ -1,4 +1,4 @@
-//! The four writes that make a binding Active, without an operator: no decision, no node, no role, no Event.
+//! The writes that make a binding Active, without an operator: no decision, no node, no role, no Event.
 
 use anyhow::{Context, Result};
 use hatrack_api::hat_binding::FINALIZER;
@@ -46,7 +46,9 @@ impl Workload for Replay<'_> {
             Patch::Apply(json!({"apiVersion": "society.zeta.io/v1alpha1", "kind": "HatBinding", field: value}))
         };
         self.society.create(name).await?;
-        self.bindings.patch(name, &params, &only("metadata", &json!({"finalizers": [FINALIZER]}))).await?;
+        if !self.society.sends_finalizer() {
+            self.bindings.patch(name, &params, &only("metadata", &json!({"finalizers": [FINALIZER]}))).await?;
+        }
         let metadata = json!({"name": name, "labels": self.record.metadata.labels});
         create(self.records.clone(), json!({"metadata": metadata, "spec": self.record.spec})).await?;
         self.bindings.patch_status(name, &params, &only("status", &self.status)).await?;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use hatrack_api::cluster_node::NodeLease;
-use hatrack_api::hat_binding::Phase;
+use hatrack_api::hat_binding::{FINALIZER, Phase};
 use hatrack_api::{ClusterNode, Hat, HatBinding, HatPolicy, SYSTEM_NAMESPACE};
 use hatrack_testbed::{ControlPlane, Identity, unique};
 use k8s_openapi::api::core::v1::{ConfigMap, Node};
@@ -38,6 +38,8 @@ pub(crate) enum Wearer {
 pub(crate) struct Society {
     admin: Client,
     wearer: Wearer,
+    /// Those of a new request.
+    finalizers: &'static [&'static str],
 }
 
 impl Society {
@@ -45,7 +47,7 @@ impl Society {
     pub(crate) async fn install(plane: &ControlPlane, wearer: Wearer) -> Result<Self> {
         plane.install(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../k8s")).await?;
         let admin = connect(plane, &plane.admin_identity()?).await?;
-        let society = Self { admin, wearer };
+        let society = Self { admin, wearer, finalizers: &[FINALIZER] };
         society
             .policy(&json!({"throttles": {"cooldownSeconds": 0, "warmupSeconds": 0, "maxBindingsPerWearer": 100_000,
                 "maxNewHatsPerDay": 100_000}}))
@@ -56,6 +58,15 @@ impl Society {
         let hat = Hat::new(HAT, serde_json::from_value(spec)?);
         Api::<Hat>::all(society.admin.clone()).create(&PostParams::default(), &hat).await?;
         Ok(society)
+    }
+
+    /// Its requests are those of a manifest without the finalizer, not those of `hatrack wear`.
+    pub(crate) fn without_finalizer(self) -> Self {
+        Self { finalizers: &[], ..self }
+    }
+
+    pub(crate) const fn sends_finalizer(&self) -> bool {
+        !self.finalizers.is_empty()
     }
 
     /// The administrator's client.
@@ -129,7 +140,8 @@ impl Workload for Society {
             Wearer::ServiceAccount => json!({"spiffeID": format!("spiffe://cluster.local/ns/{NAMESPACE}/sa/{name}"),
                 "serviceAccountRef": {"namespace": NAMESPACE, "name": name}}),
         };
-        create(self.api(), json!({"metadata": {"name": name}, "spec": {"hat": HAT, "wearer": wearer}})).await
+        let metadata = json!({"name": name, "finalizers": self.finalizers});
+        create(self.api(), json!({"metadata": metadata, "spec": {"hat": HAT, "wearer": wearer}})).await
     }
 
     fn is_placed(binding: &HatBinding) -> bool {

@@ -21,10 +21,9 @@ const BURSTS: [usize; 3] = [1, 100, 10_000];
 const SILENCE: Duration = Duration::from_secs(3);
 
 /// Each cause, the resource that it writes, and what it waits for. A binding is Active with its status.
-const CAUSES: [(&str, &str, &str); 13] = [
+const CAUSES: [(&str, &str, &str); 12] = [
     (REQUEST, "", ""),
-    ("finalizer", "hatbindings", "the request, and the plan before"),
-    ("record", "hatswaps", "the finalizer"),
+    ("record", "hatswaps", "the request, and the plan before"),
     ("status", "hatbindings/status", "the record"),
     ("node", "clusternodes/status", "the statuses of its plan"),
     ("role", "roles", "the statuses of its plan"),
@@ -34,7 +33,7 @@ const CAUSES: [(&str, &str, &str); 13] = [
     ("label", "nodes", "the node; no plan waits for it"),
     ("event", "events", "the record, and the event before; no plan waits for it"),
     ("checkpoint", "configmaps", "the events; no plan waits for it"),
-    (OTHER, "", "reads, and writes that failed"),
+    (OTHER, "", "reads, and other or failed writes"),
 ];
 const REQUEST: &str = "request";
 const OTHER: &str = "other";

@@ -124,6 +124,20 @@ async fn an_edit_does_not_walk_around_what_was_asked_at_creation() {
 }
 
 #[tokio::test]
+async fn a_new_binding_may_have_the_finalizer_and_only_the_operator_removes_it() {
+    let plane = installed().await;
+    let (person, hat) = (Caller::person(&plane).await, unique("hat"));
+    let mut kept = binding(&hat, &person.spiffe_id);
+    kept["metadata"]["finalizers"] = json!([FINALIZER]);
+    person.create(&kept).await.is_forbidden("that takes the verb wear on it");
+    person.may("wear", &hat).await;
+    person.create(&kept).await.is_allowed();
+    let removal = json!({"metadata": {"finalizers": null}});
+    person.merge(&kept, removal.clone()).await.is_forbidden(FINALIZER_REFUSED);
+    Caller::operator(&plane).await.merge(&kept, removal).await.is_allowed();
+}
+
+#[tokio::test]
 async fn the_finalizer_is_the_operators() {
     let plane = installed().await;
     let (person, hat) = (Caller::person(&plane).await, unique("hat"));
@@ -131,9 +145,6 @@ async fn the_finalizer_is_the_operators() {
     let finalizers = |names: &[&str]| json!({"metadata": {"finalizers": names}});
     for operator in [Caller::operator(&plane).await, Caller::operator_in_a_pod(&plane).await] {
         let asked = binding(&hat, &person.spiffe_id);
-        let mut kept = asked.clone();
-        kept["metadata"]["finalizers"] = json!([FINALIZER]);
-        person.create(&kept).await.is_forbidden(FINALIZER_REFUSED);
         person.create(&asked).await.is_allowed();
         person.merge(&asked, finalizers(&[FINALIZER])).await.is_forbidden(FINALIZER_REFUSED);
         operator.merge(&asked, finalizers(&[FINALIZER])).await.is_allowed();
