@@ -120,11 +120,27 @@ async fn the_command_runs_while_the_hat_is_worn() {
     assert!(said.contains("is worn"), "{said}");
     assert!(stage.lets_go(&name).await, "the hat is taken off");
 
-    let second = Wearing::worn(&stage, &ada.kubeconfig, active()).await;
-    stage.bindings.delete(&second.name, &DeleteParams::default()).await.unwrap();
-    let (code, said) = second.ended().await;
-    assert_eq!(code, 3, "{said}");
-    assert!(said.contains("was deleted: stopping the command"), "{said}");
+    for (has_finalizer, what) in [(true, "was released"), (false, "was deleted")] {
+        let worn = Wearing::worn(&stage, &ada.kubeconfig, active()).await;
+        if !has_finalizer {
+            assert!(!stage.lets_go(&worn.name).await);
+        }
+        stage.bindings.delete(&worn.name, &DeleteParams::default()).await.unwrap();
+        let (code, said) = worn.ended().await;
+        assert_eq!(code, 3, "{said}");
+        assert!(said.contains(&format!("{what}: stopping the command")), "{said}");
+    }
+}
+
+#[tokio::test]
+async fn the_wait_for_a_deleted_request_ends_without_an_operator() {
+    let (stage, ada) = staged().await;
+    let waiting = Wearing::ask(&stage, &ada.kubeconfig, SCRIPT).await;
+    let name = waiting.name.clone();
+    stage.bindings.delete(&name, &DeleteParams::default()).await.unwrap();
+    let (code, said) = waiting.ended().await;
+    assert_eq!(code, 1, "{said}");
+    assert!(said.contains(&format!("the binding {name} was deleted")), "{said}");
 }
 
 #[tokio::test]

@@ -70,7 +70,8 @@ impl<'a> BindingWatch<'a> {
                 }
                 code = signals.next() => return Ok(WaitResult::Interrupted(code)),
             };
-            let Some(binding) = next else {
+            // The finalizer keeps a deleted binding for as long as no operator runs.
+            let Some(binding) = next.filter(|binding| binding.metadata.deletion_timestamp.is_none()) else {
                 return Ok(WaitResult::NotGranted(format!("the binding {} was deleted", self.name)));
             };
             match bindings::phase(&binding) {
