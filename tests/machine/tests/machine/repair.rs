@@ -88,5 +88,8 @@ async fn order(machine: &Machine, scope: &str, words: &str) -> String {
 }
 
 async fn until(machine: &Machine, command: &str) {
-    machine.run(&format!("until {command}; do [ $SECONDS -lt 600 ] || exit 1; sleep 3; done")).await.unwrap();
+    machine
+        .run(&format!("SECONDS=0; until {command}; do [ $SECONDS -lt 600 ] || exit 1; sleep 3; done"))
+        .await
+        .unwrap();
 }
