@@ -112,11 +112,11 @@ fn limits(root: &Root, controller: &str) -> Limits {
         let text = root.text(format!("/sys/bus/pci/devices/{controller}/{file}")).ok().flatten()?;
         u16::from_str_radix(text.trim_start_matches("0x"), 16).ok()
     };
-    match (id("vendor"), id("device")) {
+    match id("vendor") {
         // Intel's controllers have 96 endpoints, enough for 32 phones.
-        (Some(0x8086), _) => Limits { devices: None, endpoints: Some(96) },
+        Some(0x8086) => Limits { devices: None, endpoints: Some(96) },
         // VL805, on a Raspberry Pi 4 and many cards: "Max number of devices this xHCI host supports is 32."
-        (Some(0x1106), Some(0x3483)) => Limits { devices: Some(32), endpoints: None },
+        Some(0x1106) if id("device") == Some(0x3483) => Limits { devices: Some(32), endpoints: None },
         _ => Limits::default(),
     }
 }
