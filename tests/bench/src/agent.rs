@@ -12,6 +12,7 @@ use tempfile::TempDir;
 
 use crate::answers::Answers;
 use crate::process::Process;
+use crate::society::connect;
 
 /// A control plane that knows what a node is.
 pub(crate) struct Cluster {
@@ -33,7 +34,7 @@ impl Cluster {
     /// Applies `k8s/` to a control plane.
     pub(crate) async fn install(plane: &ControlPlane, binary: PathBuf) -> Result<Self> {
         plane.install(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../k8s")).await?;
-        Ok(Self { admin: plane.admin().await?, binary })
+        Ok(Self { admin: connect(plane, &plane.admin_identity()?).await?, binary })
     }
 
     /// Lets a new node in, and waits until it may write.

@@ -31,7 +31,7 @@ pub(crate) async fn measure_rest(table: &mut Table, plane: &ControlPlane, cluste
     let machine = Machine::expand()?;
     let node = cluster.admit(plane).await?;
     let proxy = FaultProxy::start(plane, &node.identity)?;
-    let mut seen = pin!(watch(cluster, &node));
+    let mut seen = pin!(watch(cluster, &node.name));
     let kubeconfig = plane.kubeconfig_via(proxy.url(), &node.identity)?;
     let answers = Answers::about(machine.path()).await?;
     let agent = cluster.start(&node, &kubeconfig, machine.path(), Some(&answers))?;

@@ -7,11 +7,11 @@ use anyhow::{Context, Result};
 use futures::{Stream, TryStreamExt};
 use hatrack_api::ClusterNode;
 use hatrack_testbed::ControlPlane;
-use kube::api::{Api, DeleteParams, ListParams, Patch, PatchParams};
+use kube::api::{Api, DeleteParams, Patch, PatchParams};
 use kube::runtime::{WatchStreamExt, watcher};
 use serde_json::{Value, json};
 
-use crate::agent::{Cluster, Node};
+use crate::agent::Cluster;
 use crate::machine::Machine;
 use crate::sample::Sample;
 use crate::table::Table;
@@ -22,102 +22,135 @@ const EVENTS: usize = 100;
 /// Between events, so that each is one of its own: the agent takes those of a storm together, which is not measured here.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// From starting the program to its devices in the API, beside the two writes that a registration is.
+/// The object that the benchmark itself writes.
+const TWIN: &str = "bare";
+
+/// From starting the program to its devices in the API. After each start, the benchmark itself does the two writes that a registration is.
 pub(crate) async fn measure_start(table: &mut Table, plane: &ControlPlane, cluster: &Cluster) -> Result<()> {
     let machine = Machine::expand()?;
-    let mut times = Vec::new();
+    let (mut starts, mut empty, mut same) = (Vec::new(), Vec::new(), Vec::new());
     for _ in 0..STARTS {
         let node = cluster.admit(plane).await?;
         let kubeconfig = plane.kubeconfig_for(&node.identity)?;
-        let mut seen = pin!(watch(cluster, &node));
+        let mut seen = pin!(watch(cluster, &node.name));
+        // The watch begins when it is first asked, and shall not compete with the start.
+        _ = tokio::time::timeout(PAUSE, seen.try_next()).await;
         let start = Instant::now();
-        let _agent = cluster.start(&node, &kubeconfig, machine.path(), None)?;
-        next(&mut seen, |devices| devices > 0).await?;
-        times.push(start.elapsed());
+        let agent = cluster.start(&node, &kubeconfig, machine.path(), None)?;
+        let registered = next(&mut seen, |devices| devices > 0).await?;
+        starts.push(start.elapsed());
+        drop(agent);
+        for (times, status) in
+            [(&mut empty, json!({"summary": {"gpus": "0/0"}})), (&mut same, json!(registered.status))]
+        {
+            tokio::time::sleep(PAUSE).await;
+            times.push(two_writes(cluster, &status).await?);
+        }
     }
-    let started = Sample::from_times(times).median();
+    let started = Sample::from_times(starts).median();
     table.beside("start -> object visible, median", format!("{started:.3} ms"), String::new());
-    let registered = Api::<ClusterNode>::all(cluster.admin.clone()).list(&ListParams::default().limit(1)).await?;
-    let whole = json!(registered.items.first().context("no machine has registered")?.status);
-    for (title, status) in [
-        ("  times two writes of a nearly empty object", small_status()),
-        ("  times two writes of the same object", whole),
-    ] {
-        let bare = two_writes(cluster, &status).await?.median();
+    for (title, times) in
+        [("  times two writes of a nearly empty object", empty), ("  times two writes of the same object", same)]
+    {
+        let bare = Sample::from_times(times).median();
         table.at_most(title, 3.0, started / bare, "x", format!("{bare:.3} ms on an open connection"));
     }
     Ok(())
 }
 
-/// From a uevent to the changed object in the API, beside one write.
+/// From a uevent to the changed object in the API. After each event, the benchmark itself writes the same status to another object.
 pub(crate) async fn measure_event(table: &mut Table, plane: &ControlPlane, cluster: &Cluster) -> Result<()> {
     let mut machine = Machine::expand()?;
     let node = cluster.admit(plane).await?;
-    let mut seen = pin!(watch(cluster, &node));
+    let (mut seen, mut seen_twin) = (pin!(watch(cluster, &node.name)), pin!(watch(cluster, TWIN)));
     let _agent = cluster.start(&node, &plane.kubeconfig_for(&node.identity)?, machine.path(), None)?;
-    let mut devices = next(&mut seen, |devices| devices > 0).await?;
-    let mut times = Vec::new();
+    let mut state = next(&mut seen, |devices| devices > 0).await?;
+    create(cluster, TWIN).await?;
+    write_status(cluster, TWIN, &json!(state.status)).await?;
+    next(&mut seen_twin, |devices| devices > 0).await?;
+    let (mut events, mut writes) = (Vec::new(), Vec::new());
     for _ in 0..EVENTS {
+        let before = devices(&state);
         tokio::time::sleep(PAUSE).await;
         let start = Instant::now();
         machine.toggle()?;
-        devices = next(&mut seen, |now| now != devices).await?;
-        times.push(start.elapsed());
+        state = next(&mut seen, |now| now != before).await?;
+        events.push(start.elapsed());
+
+        let status = json!(state.status);
+        tokio::time::sleep(PAUSE).await;
+        let start = Instant::now();
+        let shown = async { next(&mut seen_twin, |now| now != before).await.map(|_| start.elapsed()) };
+        writes.push(tokio::try_join!(shown, write_status(cluster, TWIN, &status))?.0);
     }
-    let (events, bare) = (Sample::from_times(times), two_writes(cluster, &small_status()).await?);
-    let baseline = format!("{:.3} ms for two writes on an open connection", bare.median());
-    table.beside("uevent -> object visible, median", format!("{:.3} ms", events.median()), baseline);
-    table.at_most("uevent -> object visible, p99", 50.0, events.quantile(0.99), "ms", String::new());
+    let (events, writes) = (Sample::from_times(events), Sample::from_times(writes));
+    let baseline = |share| {
+        let (event, write) = (events.quantile(share), writes.quantile(share));
+        format!("{write:.3} ms until one write of the same status is visible: {:.2} times that", event / write)
+    };
+    table.beside("uevent -> object visible, median", format!("{:.3} ms", events.median()), baseline(0.5));
+    table.at_most("uevent -> object visible, p99", 50.0, events.quantile(0.99), "ms", baseline(0.99));
     Ok(())
 }
 
-fn small_status() -> Value {
-    json!({"summary": {"gpus": "0/0"}})
-}
-
 /// Creating an object and writing its status, as a registration does, from a client that is connected already.
-async fn two_writes(cluster: &Cluster, status: &Value) -> Result<Sample> {
-    let nodes: Api<ClusterNode> = Api::all(cluster.admin.clone());
-    let manager = PatchParams::apply("hatrack-bench");
-    let mut times = Vec::new();
-    for number in 0..STARTS {
-        let name = format!("bare-{number}");
-        let object = |fields: Value| {
-            let mut object =
-                json!({"apiVersion": "society.zeta.io/v1alpha1", "kind": "ClusterNode", "metadata": {"name": name}});
-            object
-                .as_object_mut()
-                .into_iter()
-                .for_each(|map| map.extend(fields.as_object().cloned().unwrap_or_default()));
-            Patch::Apply(object)
-        };
-        let start = Instant::now();
-        nodes.patch(&name, &manager, &object(json!({"spec": {"class": "worker"}}))).await?;
-        nodes.patch_status(&name, &manager, &object(json!({"status": status}))).await?;
-        times.push(start.elapsed());
-        nodes.delete(&name, &DeleteParams::default()).await?;
-    }
-    Ok(Sample::from_times(times))
+async fn two_writes(cluster: &Cluster, status: &Value) -> Result<Duration> {
+    // A watch may have taken the last connection.
+    nodes(cluster).get_opt(TWIN).await?;
+    let start = Instant::now();
+    create(cluster, TWIN).await?;
+    write_status(cluster, TWIN, status).await?;
+    let time = start.elapsed();
+    nodes(cluster).delete(TWIN, &DeleteParams::default()).await?;
+    Ok(time)
 }
 
-pub(crate) fn watch(cluster: &Cluster, node: &Node) -> impl Stream<Item = Result<ClusterNode, watcher::Error>> + use<> {
-    let own = watcher::Config::default().fields(&format!("metadata.name={}", node.name));
-    watcher(Api::all(cluster.admin.clone()), own).applied_objects()
+async fn create(cluster: &Cluster, name: &str) -> Result<()> {
+    nodes(cluster).patch(name, &manager(), &part(name, "spec", &json!({"class": "worker"}))).await?;
+    Ok(())
 }
 
-/// Waits for a state whose number of devices is wanted, and returns that number.
+async fn write_status(cluster: &Cluster, name: &str, status: &Value) -> Result<()> {
+    nodes(cluster).patch_status(name, &manager(), &part(name, "status", status)).await?;
+    Ok(())
+}
+
+/// The agent does not have its fields validated either: the API server would parse them twice.
+fn manager() -> PatchParams {
+    PatchParams::apply("hatrack-bench").validation_ignore()
+}
+
+fn part(name: &str, field: &str, value: &Value) -> Patch<Value> {
+    let metadata = json!({"name": name});
+    Patch::Apply(
+        json!({"apiVersion": "society.zeta.io/v1alpha1", "kind": "ClusterNode", "metadata": metadata, field: value}),
+    )
+}
+
+fn nodes(cluster: &Cluster) -> Api<ClusterNode> {
+    Api::all(cluster.admin.clone())
+}
+
+pub(crate) fn watch(cluster: &Cluster, name: &str) -> impl Stream<Item = Result<ClusterNode, watcher::Error>> + use<> {
+    watcher(nodes(cluster), watcher::Config::default().fields(&format!("metadata.name={name}"))).applied_objects()
+}
+
+/// Waits for a state whose number of devices is wanted.
 pub(crate) async fn next(
     seen: &mut (impl Stream<Item = Result<ClusterNode, watcher::Error>> + Unpin),
     wanted: impl Fn(usize) -> bool,
-) -> Result<usize> {
+) -> Result<ClusterNode> {
     let waiting = async {
         while let Some(node) = seen.try_next().await? {
-            let devices = node.status.and_then(|status| status.devices).map_or(0, |devices| devices.len());
-            if wanted(devices) {
-                return Ok(devices);
+            if wanted(devices(&node)) {
+                return Ok(node);
             }
         }
         anyhow::bail!("the watch ended")
     };
     tokio::time::timeout(Duration::from_secs(30), waiting).await.context("the object did not change")?
+}
+
+fn devices(node: &ClusterNode) -> usize {
+    node.status.as_ref().and_then(|status| status.devices.as_ref()).map_or(0, Vec::len)
 }
