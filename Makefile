@@ -3,7 +3,7 @@
 .PHONY: try test crates machines scripts bench pictures package lint setup rust go
 .DEFAULT_GOAL := try
 # Cargo, and what the tests compile, count the cores themselves.
-unexport MAKEFLAGS
+unexport MAKEFLAGS MFLAGS
 
 # Discovers this machine, registers it in a folder and shows the result: no cluster needed.
 try: rust
