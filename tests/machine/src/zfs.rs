@@ -21,7 +21,8 @@ pub async fn zfs() -> Result<Payload> {
 
 fn get() -> Result<PathBuf> {
     let image = Image::get()?;
-    let key = fingerprint([image.kernel_version()?.as_bytes(), include_bytes!("../zfs/build")]);
+    let key =
+        fingerprint([image.kernel_version()?.as_bytes(), include_bytes!("../zfs/build"), include_bytes!("../zfs/cc")]);
     let headers = image.headers();
     let folder = cached("machine-zfs", &key, |scratch| {
         debian::build("ZFS for the machine's kernel", Path::new(SCRIPT), scratch, &[&headers])
