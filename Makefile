@@ -10,9 +10,10 @@ try: rust
 	cargo run --package hatrack -- try
 	@command -v hatrack >/dev/null || echo "\`hatrack\` is $${CARGO_TARGET_DIR:-target}/debug/hatrack here; \`cargo install --locked --path cli\` puts it on your PATH"
 
-# Every test: formatting, lints, documentation, then side by side the tests of all crates against a real control plane, those in virtual
-# machines, and the scripts. All is compiled before: none waits for another's compiler.
+# Every test: formatting, lints, documentation, an installation from git, then side by side the tests of all crates against a real control
+# plane, those in virtual machines, and the scripts. All is compiled before: none waits for another's compiler.
 test: rust go setup lint
+	tests/install
 	cargo test --workspace --no-run
 	cargo test --workspace --no-run --test machine
 	$(MAKE) --jobs=3 --keep-going machines crates scripts
@@ -23,18 +24,27 @@ test: export MALLOC_CONF = thp:always
 # The servers of the control plane collect their garbage less often.
 crates machines: export GOGC = 300
 
+# Kubernetes is downloaded where that is possible; `make test KUBEBUILDER_ASSETS=` builds the version of tests/control-plane instead.
+ifneq ($(filter test crates machines,$(MAKECMDGOALS)),)
+ifeq ($(origin KUBEBUILDER_ASSETS),undefined)
+export KUBEBUILDER_ASSETS := $(shell tests/control-plane/download)
+endif
+endif
+
+# The machines take longest. With one more of them than there are cores, they end with the other tests.
+machines: export RUST_TEST_THREADS ?= $(shell echo $$(($$(nproc) + 1)))
+
 crates: rust go setup
 	cargo test --workspace --no-fail-fast
 
 machines: rust go setup
 	cargo test --workspace --test machine
 
-# What is tested from outside: the docs' promises, imports, the dependencies, an installation from git, the fixtures and the flake.
-scripts: rust go setup
+# What is tested from outside: the docs' promises, imports, the dependencies, the fixtures and the flake.
+scripts: rust setup
 	tests/promises
 	tests/import-cycles
 	tests/dependencies
-	tests/install
 	tests/fixtures/record --check tests/fixtures/*.tree
 	tests/nix/run
 

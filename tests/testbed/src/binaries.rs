@@ -88,7 +88,7 @@ pub fn kube_scheduler() -> Result<PathBuf> {
 }
 
 fn provided(name: &str) -> Option<PathBuf> {
-    executable(Path::new(&env::var_os("KUBEBUILDER_ASSETS")?), name)
+    executable(Path::new(&env::var_os("KUBEBUILDER_ASSETS").filter(|folder| !folder.is_empty())?), name)
 }
 
 fn executable(dir: &Path, name: &str) -> Option<PathBuf> {
