@@ -80,7 +80,7 @@ setup:
 rust:
 	@command -v cargo >/dev/null || { echo "Rust is missing: install 1.95 or newer with rustup (https://rustup.rs)" >&2; exit 1; }
 
-# Go builds the control plane that the tests run against, once.
+# Go builds the control plane that the tests run against, once, unless it was downloaded.
 go:
 	@command -v go >/dev/null || [ -n "$$KUBEBUILDER_ASSETS" ] || { \
 		echo "Go is missing: install 1.26 or newer (https://go.dev/dl), or set KUBEBUILDER_ASSETS" >&2; exit 1; }
