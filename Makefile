@@ -31,9 +31,6 @@ export KUBEBUILDER_ASSETS := $(shell tests/control-plane/download)
 endif
 endif
 
-# The machines take longest. With one more of them than there are cores, they end with the other tests.
-machines: export RUST_TEST_THREADS ?= $(shell echo $$(($$(nproc) + 1)))
-
 crates: rust go setup
 	cargo test --workspace --no-fail-fast
 

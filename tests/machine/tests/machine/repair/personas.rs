@@ -40,7 +40,8 @@ async fn firstaid_brings_back_a_hung_k3s_and_a_persona_can_only_ask() {
     AgentFiles::new("phones-1", &name).add_to(&mut payload).unwrap();
     payload.secret("/etc/hatrack/kubeconfig", access(cluster.plane.node_identity(&name).unwrap())).unwrap();
     payload.root_secret("/etc/rancher/k3s/k3s.yaml", access(cluster.plane.admin_identity().unwrap())).unwrap();
-    payload.program("/usr/local/bin/kubectl", &kubectl().unwrap()).unwrap();
+    // As it is: strip refuses the kubectl of conda-forge.
+    payload.script("/usr/local/bin/kubectl", std::fs::read(kubectl().unwrap()).unwrap()).unwrap();
     payload.file("/etc/otto", OTTO).unwrap();
     // In the place of k3s, a process that passes its port on to the API server of the tests.
     let upstream = cluster.address().replace("https://", "");
