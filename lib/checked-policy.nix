@@ -1,6 +1,6 @@
 # Returns the HatPolicy manifest after `hatrack` has checked it: Kubernetes would drop an unknown key silently. A mistake is a build
 # error with its line. In a cross build `hatrack` cannot run, and only `nix run .#init` finds the mistake.
-{ lib, pkgs }:
+{ pkgs }:
 host: file:
 if pkgs.stdenv.buildPlatform.canExecute pkgs.stdenv.hostPlatform then
   pkgs.runCommand "policy.yaml" { nativeBuildInputs = [ pkgs.hatrack ]; } ''

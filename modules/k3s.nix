@@ -206,10 +206,13 @@ in
       ];
     };
 
-    # Pods watch files, and a few dozen of them use up the default of 128 instances.
-    boot.kernel.sysctl = {
-      "fs.inotify.max_user_instances" = lib.mkDefault 8192;
-      "fs.inotify.max_user_watches" = lib.mkDefault 1048576;
-    };
+    # dhcpcd would give these interfaces addresses and routes, and take a lease from any pod that offers one.
+    networking.dhcpcd.denyInterfaces = [
+      "cilium_*"
+      "cni0"
+      "flannel*"
+      "lxc*"
+      "veth*"
+    ];
   };
 }

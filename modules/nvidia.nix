@@ -63,13 +63,13 @@ in
 
   config = lib.mkMerge [
     (lib.mkIf cfg.isNvidia {
-      nixpkgs.config.allowUnfreePredicate =
-        package:
-        lib.elem (lib.getName package) [
-          "nvidia-persistenced"
-          "nvidia-settings"
-          "nvidia-x11"
-        ];
+      # Lists of several modules merge, but one allowUnfreePredicate would replace another.
+      nixpkgs.config.allowUnfreePackages = [
+        "nvidia-kernel-modules"
+        "nvidia-persistenced"
+        "nvidia-settings"
+        "nvidia-x11"
+      ];
 
       # Despite its name, this option selects the kernel modules even on machines without a display.
       services.xserver.videoDrivers = [ "nvidia" ];

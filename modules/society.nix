@@ -25,9 +25,7 @@ let
     order: path: leave:
     map (file: manifest order (path + "/${file}")) (filesOf path leave);
 
-  policy = import ../lib/checked-policy.nix {
-    inherit lib pkgs;
-  } config.networking.hostName cfg.policy;
+  policy = import ../lib/checked-policy.nix { inherit pkgs; } config.networking.hostName cfg.policy;
   hats = lib.fileset.toSource {
     root = ../k8s/hats;
     fileset = lib.fileset.unions (
