@@ -119,10 +119,8 @@ let
     installPhase = "touch $out";
     dontFixup = true;
   });
-  # Checks that do not work on a nixpkgs older than the pinned one (older.nix).
-  isBeyond = inputs.nixpkgs.isBeyond or (_: false);
 in
-lib.filterAttrs (name: _: !isBeyond name) (
+(
   hosts
   // images
   // disks

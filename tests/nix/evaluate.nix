@@ -2,7 +2,7 @@
 #
 #   nix eval --impure --file tests/nix/evaluate.nix --argstr nixpkgs ~/nixpkgs --argstr inputs ~/inputs ATTRIBUTE
 #
-# `inputs` is a folder with checkouts that have the names of flake.nix. older.nix adds what an older nixpkgs lacks.
+# `inputs` is a folder with checkouts that have the names of flake.nix.
 { nixpkgs, inputs }:
 let
   call =
@@ -16,8 +16,7 @@ let
     in
     self;
 
-  tree = call (/. + nixpkgs) { };
-  release = import ./older.nix tree;
+  release = call (/. + nixpkgs) { };
   input = name: call (/. + inputs + "/${name}") { nixpkgs = release; };
 in
 call ../../. {
