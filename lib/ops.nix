@@ -23,7 +23,6 @@ in
 
   # A unit that runs `hatrack-keeper COMMAND`. None is ordered after the network or k3s, because it is needed when they are broken.
   service = user: command: {
-    documentation = [ "https://github.com/hatrack/hatrack" ];
     serviceConfig = import ./hardening.nix // {
       ExecStart = "${lib.getExe cfg.package} ${command}";
       User = user;

@@ -130,7 +130,6 @@ in
 
     systemd.services.hatrack-agent = {
       description = "hatrack agent";
-      documentation = [ "https://github.com/hatrack/hatrack" ];
       wantedBy = [ "multi-user.target" ];
       wants = [ "network-online.target" ];
       # Not after k3s: the agent must also report a machine whose Kubernetes is broken.
@@ -205,7 +204,6 @@ in
 
     systemd.targets."hat@" = {
       description = "Hat %i";
-      documentation = [ "https://github.com/hatrack/hatrack" ];
     };
 
     security.polkit = {

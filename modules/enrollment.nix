@@ -144,7 +144,6 @@ in
     # Neither the agent nor a switch waits for this unit, because k3s may be broken.
     systemd.services.hatrack-enroll = lib.mkIf byKubelet {
       description = "First certificate of the hatrack agent";
-      documentation = [ "https://github.com/hatrack/hatrack" ];
       after = [
         "k3s.service"
         "network-online.target"

@@ -109,7 +109,6 @@ let
 
   unit = name: operation: {
     description = "hatrack: operation ${name}:%I";
-    documentation = [ "https://github.com/hatrack/hatrack" ];
     inherit (operation) path;
     environment =
       lib.optionalAttrs serves {

@@ -83,7 +83,6 @@ in
 
     systemd.services.hatrack-operator-access = {
       description = "Certificate of the hatrack operator";
-      documentation = [ "https://github.com/hatrack/hatrack" ];
       after = [ "k3s.service" ];
       environment = {
         KUBECONFIG = "/etc/rancher/k3s/k3s.yaml";
@@ -120,7 +119,6 @@ in
     };
     systemd.services.hatrack-operator = {
       description = "hatrack operator";
-      documentation = [ "https://github.com/hatrack/hatrack" ];
       wantedBy = [ "multi-user.target" ];
       wants = [
         "hatrack-operator-access.service"

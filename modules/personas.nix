@@ -91,7 +91,6 @@ let
 
   # Never after k3s, and a switch does not wait for a run.
   oneshot = name: {
-    documentation = [ "https://github.com/hatrack/hatrack" ];
     restartIfChanged = false;
     unitConfig = ops.unlessStopped // {
       StartLimitIntervalSec = 0;

@@ -93,7 +93,6 @@ in
 
         systemd.services.hatrack-first-hats = {
           description = "Limits and first hats of the hatrack cluster";
-          documentation = [ "https://github.com/hatrack/hatrack" ];
           wantedBy = [ "multi-user.target" ];
           after = [ "k3s.service" ];
           environment = {

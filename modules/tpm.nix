@@ -42,7 +42,6 @@ in
 
     systemd.services.hatrack-tpm-enroll = {
       description = "Enrollment of the TPM for the encrypted disks";
-      documentation = [ "https://github.com/hatrack/hatrack" ];
       wantedBy = [ "multi-user.target" ];
       # `hatrack-tpm suspend` must last until the next boot, and a restart would undo it.
       restartIfChanged = false;

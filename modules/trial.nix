@@ -66,7 +66,6 @@ in
     # because it installs the boot loader.
     systemd.services.hatrack-trial = {
       description = "Time limit of the system on trial";
-      documentation = [ "https://github.com/hatrack/hatrack" ];
       wantedBy = [ "sysinit.target" ];
       conflicts = [ "shutdown.target" ];
       restartIfChanged = false;

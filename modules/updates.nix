@@ -98,7 +98,6 @@ in
 
     systemd.services.hatrack-update = {
       description = "Update of the cluster from git";
-      documentation = [ "https://github.com/hatrack/hatrack" ];
       wants = [ "network-online.target" ];
       after = [
         "k3s.service"
