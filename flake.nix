@@ -54,6 +54,7 @@
           hatrack-init
           hatrack-install
           hatrack-keeper
+          hatrack-new
           hatrack-operator
           hatrack-operator-image
           ;
@@ -84,6 +85,7 @@
             init = "Create the keys and secrets of a cluster";
             install = "Install a host of the flake over ssh";
             netboot = "Install machines that start from the network";
+            new = "Create the repository of a cluster";
             power = "Switch machines on and off";
             update = "Bring the machines to the systems of the flake";
           }

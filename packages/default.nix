@@ -36,4 +36,5 @@ final: _prev: {
 
   hatrack-init = final.callPackage ./init.nix { };
   hatrack-install = final.callPackage ./install.nix { };
+  hatrack-new = final.callPackage ./new.nix { };
 }

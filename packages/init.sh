@@ -22,7 +22,7 @@ esac
 [[ $domain =~ ^[a-z0-9._-]+$ ]] ||
   fail "\`$domain\` cannot be a trust domain" "use lower-case letters, digits, dots and dashes: --trust-domain home.example"
 
-[ -d hosts ] || fail "there is no folder \`hosts\` here" "run this in the repository of your cluster; \`nix flake init\` creates one"
+[ -d hosts ] || fail "there is no folder \`hosts\` here" "run this in the repository of your cluster; \`nix run .#new -- FOLDER\` in a clone of hatrack creates one"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 

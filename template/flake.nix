@@ -1,7 +1,9 @@
 {
   description = "My cluster";
 
-  inputs.hatrack.url = "github:hatrack/hatrack";
+  # Where hatrack comes from: git+file:///PATH of a clone, git+https://HOST/PATH or git+ssh://USER@HOST/PATH. Everybody who can write
+  # there can become root on your machines. `nix flake update` takes its newest commit.
+  inputs.hatrack.url = "git+file:///REPLACE-ME/in-flake.nix-with-the-path-of-your-clone-of-hatrack";
 
   outputs =
     { self, hatrack }:
