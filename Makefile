@@ -37,9 +37,10 @@ crates: rust go setup
 machines: rust go setup
 	cargo test --workspace --test machine
 
-# What is tested from outside: the docs' promises, imports, the dependencies, the fixtures and the flake.
+# What is tested from outside: the docs' promises, addresses, imports, the dependencies, the fixtures and the flake.
 scripts: rust setup
 	tests/promises
+	tests/addresses
 	tests/import-cycles
 	tests/dependencies
 	tests/fixtures/record --check tests/fixtures/*.tree

@@ -12,7 +12,8 @@
     longhorn.enable = true;
     argocd = {
       enable = true;
-      repository = "https://github.com/hatrack/hatrack";
+      # An example. Put your own repository here (docs/argocd.md).
+      repository = "https://example.org/cluster.git";
     };
   };
 }

@@ -12,6 +12,7 @@ let
   ];
 
   faultOf = import ./description.nix { inherit lib classes systems; };
+  unowned = import ./unowned.nix { inherit lib; };
   refuse = fault: value: if fault == null then value else throw fault;
 
   # Errors in a module name the host that has it.
@@ -52,26 +53,32 @@ rec {
   mkHost =
     host:
     if host ? name then
-      described "lib.mkHost of ${host.name}" host.name [ ] (removeAttrs host [ "name" ])
+      described "lib.mkHost of ${host.name}" host.name [ { warnings = unowned.ofCaller "name" host; } ] (
+        removeAttrs host [ "name" ]
+      )
     else
       throw "the argument of lib.mkHost has no name: its attributes are name, class, system and modules";
 
   # All machines of a cluster. Each knows the facts of the others, so that contradictions are build errors.
   mkCluster =
-    {
+    cluster@{
       hosts,
       modules ? [ ],
     }:
     let
+      common = {
+        hatrack.cluster.hosts = facts;
+        warnings = unowned.ofCaller "hosts" cluster;
+      };
       configurations = lib.mapAttrs (
-        name:
-        described "hosts.${name} in flake.nix" name (modules ++ [ { hatrack.cluster.hosts = facts; } ])
+        name: described "hosts.${name} in flake.nix" name (modules ++ [ common ])
       ) hosts;
       facts = lib.mapAttrs (
         _: host:
         host.config.hatrack.host
         // {
           inherit (host.config.hatrack.cluster) founder network;
+          runsAgents = with host.config.hatrack.society.agents; enable && workloads;
           writesLedger = host.config.hatrack.ops.ledger.enable;
           disks = map (disk: disk.device) (lib.attrValues host.config.disko.devices.disk);
         }

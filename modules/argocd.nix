@@ -40,7 +40,7 @@ in
     repository = mkOption {
       type = types.nullOr types.str;
       default = null;
-      example = "https://github.com/example/cluster";
+      example = "https://example.org/cluster.git";
       description = "Git repository whose manifests Argo CD applies.";
     };
 
@@ -64,6 +64,8 @@ in
         message = "hatrack.argocd.repository is not set: set it to the Git repository whose manifests Argo CD applies.";
       }
     ];
+
+    warnings = (import ../lib/unowned.nix { inherit lib; }).ofArgoCd cfg.repository;
 
     services.k3s.manifests = lib.mkIf serves {
       argocd.content = {

@@ -36,6 +36,7 @@ let
     updates = ./updates.nix;
     usb-budget = ./usb-budget.nix;
     worker = ./worker.nix;
+    workloads = ./workloads.nix;
     zfs = ./zfs.nix;
   };
 in

@@ -51,7 +51,7 @@ in
       defaultText = lib.literalExpression "!config.hatrack.argocd.enable";
     };
 
-    agents.enable = lib.mkEnableOption "the resource types, policies and roles of AI agents";
+    agents.enable = lib.mkEnableOption "the component for AI agents: its resource types, policies and roles, the workload controller, and the images";
 
     policy = lib.mkOption {
       type = lib.types.path;
@@ -83,7 +83,7 @@ in
           ++ folder 4 ../k8s/policies [ ]
           # A template that the operator fills in for each machine.
           ++ folder 5 ../k8s/rbac [ "node.yaml" ]
-          # Without the workload controller, whose image each cluster provides itself.
+          # workloads.nix adds the workload controller.
           ++ lib.optionals cfg.agents.enable (
             folder 2 ../k8s/agents/crds [ ]
             ++ folder 4 ../k8s/agents/policies [ ]

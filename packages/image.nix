@@ -8,7 +8,7 @@
   tools ? [ ],
 }:
 dockerTools.buildLayeredImage {
-  name = "ghcr.io/hatrack/${program.pname}";
+  name = "localhost/${program.pname}";
   tag = program.version;
   contents = tools ++ [
     dockerTools.caCertificates

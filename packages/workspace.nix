@@ -94,7 +94,6 @@ rustPlatform.buildRustPackage {
 
   meta = {
     inherit description;
-    homepage = "https://github.com/hatrack/hatrack";
     license = lib.licenses.asl20;
     mainProgram = crate;
     platforms = [

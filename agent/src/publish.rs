@@ -122,8 +122,8 @@ impl Publisher {
                 let stored = node.status.as_ref().map(status::ours).unwrap_or_default();
                 if !status::same(&status, &stored) {
                     tracing::error!(
-                        "the API server dropped a part of the status; update the CRDs: `kubectl apply -k \
-                         https://github.com/hatrack/hatrack//k8s/crds`"
+                        "the API server dropped a part of the status; update the CRDs: `hatrack manifests crds | \
+                         kubectl apply -f -`"
                     );
                 }
                 *sent = Some(Sent { status: *status, stored });

@@ -3,6 +3,7 @@
 mod agents;
 mod hats;
 mod machines;
+mod manifests;
 mod node;
 mod op;
 mod options;
@@ -16,6 +17,7 @@ use clap::{Parser, Subcommand, ValueEnum};
 pub use self::agents::{Agents, Probe, Signal, Signals};
 pub use self::hats::{Bindings, Cosign, Graph, Hats, IdentityOptions, Plan, Release, Schedule, Verdict, Wear, Why};
 pub use self::machines::{Discover, Nodes, Order, Phones, Register, Top, Try};
+pub use self::manifests::{Component, Manifests};
 pub use self::node::{Node, NodeVerb, OneNode, Remove};
 pub use self::op::{AskOp, Op, OpLog, OpTarget, OpVerb, OrderOptions, RefuseOp, SignOp, SigningOptions};
 pub use self::options::{ClusterOptions, Format, MachineOptions, NamespaceOptions, OutputOptions};
@@ -88,6 +90,7 @@ pub enum Command {
     Probe(Probe),
     Mcp(Mcp),
     Init(Init),
+    Manifests(Manifests),
     Completions(Completions),
     Manual(Manual),
     #[command(name = hatrack_discover::nvidia::probe::SUBCOMMAND, hide = true)]

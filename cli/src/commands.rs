@@ -9,6 +9,7 @@ mod graph;
 mod hats;
 mod init;
 mod list;
+mod manifests;
 mod manual;
 mod mcp;
 mod node;
@@ -69,6 +70,7 @@ pub fn run(command: Command, printer: &Printer) -> anyhow::Result<ExitCode> {
         Command::Probe(options) => block_on(probe::run(&options, printer)),
         Command::Mcp(options) => block_on(mcp::run(&options)),
         Command::Init(options) => init::run(&options, printer),
+        Command::Manifests(options) => manifests::run(&options, printer),
         Command::Completions(options) => completions::run(&options, printer),
         Command::Manual(options) => manual::run(&options, printer),
         // Without a runtime, because NVML may never return.

@@ -4,8 +4,10 @@ use std::path::Path;
 
 use crate::args::ClusterOptions;
 
-/// The manifests for Kubernetes, as an argument of `kubectl apply -k`.
-pub const MANIFESTS: &str = "https://github.com/hatrack/hatrack//k8s";
+/// The command that applies a component of `hatrack manifests`.
+pub fn apply_manifests(component: &str) -> String {
+    format!("hatrack manifests {component} | kubectl apply -f -")
+}
 
 /// A path as one word of a shell command.
 pub fn quoted(path: &Path) -> String {
@@ -29,7 +31,8 @@ pub fn cluster_options(options: &ClusterOptions) -> String {
 pub fn create_first_hats(folder: Option<&Path>) -> String {
     let command = match folder {
         Some(_) => format!("hatrack init{}", cluster_option(folder)),
-        None => format!("kubectl apply -k {MANIFESTS}"),
+        // `apply` would revert the changes of people in those that exist.
+        None => "hatrack manifests limits hats | kubectl create -f -".to_owned(),
     };
     format!("run `{command}` to create the default policy and the first hats")
 }

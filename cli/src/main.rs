@@ -21,6 +21,7 @@ mod hints;
 mod identity;
 mod live;
 mod machine;
+mod manifests;
 mod ops;
 mod output;
 mod reading;

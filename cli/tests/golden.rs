@@ -11,6 +11,7 @@ mod golden {
     mod help;
     mod init;
     mod machines;
+    mod manifests;
     mod mcp;
     mod nodes;
     mod phones;

@@ -19,7 +19,7 @@ pub fn held(world: &World, binding: &HatBinding) -> Option<Held> {
     let (agent, hat) = (format!("{namespace}/{name}"), &binding.spec.hat);
     let message = if world.ceilings.are_unknown {
         format!(
-            "it is unknown whether {agent} has an Umwelt: the operator may not list Agents and Umwelts; apply k8s/agents/rbac"
+            "it is unknown whether {agent} has an Umwelt: the operator may not list Agents and Umwelts; run `hatrack manifests agents/rbac | kubectl apply -f -`"
         )
     } else {
         let umwelt = world.ceilings.agents.get(&agent)?;

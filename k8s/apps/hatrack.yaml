@@ -1,4 +1,4 @@
-# Makes Argo CD apply `k8s/` of this repository. Replace repoURL with your own repository. Sync waves in the manifests set the order.
+# Makes Argo CD apply `k8s/` of your repository: put its address into repoURL. Sync waves in the manifests set the order.
 apiVersion: argoproj.io/v1alpha1
 kind: Application
 metadata:
@@ -7,7 +7,7 @@ metadata:
 spec:
   project: default
   source:
-    repoURL: https://github.com/hatrack/hatrack
+    repoURL: https://example.org/cluster.git
     targetRevision: HEAD
     path: k8s
   destination:

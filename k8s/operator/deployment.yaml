@@ -45,7 +45,8 @@ spec:
           effect: NoSchedule
       containers:
         - name: operator
-          image: ghcr.io/hatrack/hatrack-operator:0.1.0
+          image: localhost/hatrack-operator:0.1.0
+          imagePullPolicy: Never
           args: [run]
           env:
             - name: HATRACK_LISTEN

@@ -133,13 +133,13 @@ impl ApiError {
         match self.reason() {
             Reason::Unauthorized => Some("renew the operator's certificate or kubeconfig"),
             Reason::Forbidden => Some(
-                "apply hatrack's roles: `kubectl apply -k https://github.com/hatrack/hatrack//k8s/rbac`; if a policy refused the request, its message says why",
+                "apply hatrack's roles: `hatrack manifests rbac | kubectl apply -f -`; if a policy refused the request, its message says why",
             ),
             Reason::NotFound => Some(
-                "install the CRDs: `kubectl apply -k https://github.com/hatrack/hatrack//k8s/crds`, or create the namespace in the message",
+                "install the CRDs: `hatrack manifests crds | kubectl apply -f -`, or create the namespace in the message",
             ),
             Reason::UnknownField => Some(
-                "update the CRDs, which are older than the operator: `kubectl apply -k https://github.com/hatrack/hatrack//k8s/crds`",
+                "update the CRDs, which are older than the operator: `hatrack manifests crds | kubectl apply -f -`",
             ),
             Reason::Credentials => Some(
                 "set api.kubeconfig, --kubeconfig or HATRACK_KUBECONFIG to a kubeconfig of the user society:operator",
@@ -227,7 +227,7 @@ mod tests {
             "failed to create typed patch object (/default; …): .status.newHats: field not declared in schema";
         let status = Status::failure(message, "InternalError").with_code(500);
         let failure = ApiError::from(kube::Error::Api(status.boxed()));
-        assert!(failure.is_permanent() && failure.hint().unwrap().contains("k8s/crds"));
+        assert!(failure.is_permanent() && failure.hint().unwrap().contains("hatrack manifests crds"));
     }
 
     #[test]

@@ -95,8 +95,7 @@ impl Canary {
         match &next {
             FenceStatus::Works => tracing::info!("the operator's fence works: granting authority"),
             FenceStatus::Unconfirmed(why) => {
-                let hint =
-                    "apply hatrack's policies: `kubectl apply -k https://github.com/hatrack/hatrack//k8s/policies`";
+                let hint = "apply hatrack's policies: `hatrack manifests policies | kubectl apply -f -`";
                 tracing::error!(why, hint, "the operator's fence does not work: no authority is granted");
             }
         }

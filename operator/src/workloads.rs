@@ -109,7 +109,11 @@ async fn reconcile(options: Workloads) {
     let mut failures = FailureLog::default();
     while let Some(error) = errors.next().await {
         if let Some(controller::Error::QueueError(error)) = error {
-            failures.log("failed to watch the cluster", &error, Some("apply k8s/agents of this version"));
+            failures.log(
+                "failed to watch the cluster",
+                &error,
+                Some("run `hatrack manifests agents | kubectl apply -f -` with this version"),
+            );
         }
     }
 }

@@ -218,7 +218,7 @@ impl Gate<'_> {
 
     fn rejection(&self, case: &Case) -> Option<String> {
         let reason = if !self.has_admission && self.has(Rule::Admission) {
-            "the admission policy hatrack-proposals was missing: apply k8s/agents/policies, then propose again"
+            "the admission policy hatrack-proposals was missing: run `hatrack manifests agents/policies | kubectl apply -f -`, then propose again"
         } else if case.is_deleted && self.has(Rule::Withdrawal) {
             "it was withdrawn"
         } else if case.magnitude.is_none() {

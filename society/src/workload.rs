@@ -99,6 +99,10 @@ fn add_probe(pod: &mut Object, agent: &Agent, probe: &Probe, image: &str) -> Res
             "seccompProfile": {"type": "RuntimeDefault"},
         },
     });
+    // Such an image is imported on the node. A pull would take it from any process that listens on the node's port 80 or 443.
+    if image.starts_with("localhost/") {
+        container["imagePullPolicy"] = json!("Never");
+    }
     if let Some(secret) = &probe.key_secret {
         let secret = json!({"secretName": secret, "items": [{"key": "key", "path": "key"}]});
         list(pod, "volumes")?.push(json!({"name": KEY_VOLUME, "secret": secret}));

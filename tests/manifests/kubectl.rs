@@ -11,25 +11,25 @@ use tokio::process::Command;
 use crate::{k8s, named};
 
 /// kubectl with the rights of an administrator.
-struct Kubectl {
-    program: PathBuf,
-    kubeconfig: PathBuf,
+pub(crate) struct Kubectl {
+    pub(crate) program: PathBuf,
+    pub(crate) kubeconfig: PathBuf,
 }
 
 /// What it printed, and whether it was content.
-struct Said {
+pub(crate) struct Said {
     well: bool,
-    out: String,
+    pub(crate) out: String,
     err: String,
 }
 
 impl Kubectl {
-    fn of(plane: &ControlPlane) -> Self {
+    pub(crate) fn of(plane: &ControlPlane) -> Self {
         let kubeconfig = plane.kubeconfig_for(&plane.admin_identity().unwrap()).unwrap();
         Self { program: hatrack_testbed::kubectl().unwrap(), kubeconfig }
     }
 
-    async fn run(&self, arguments: &[&str]) -> Said {
+    pub(crate) async fn run(&self, arguments: &[&str]) -> Said {
         let mut command = Command::new(&self.program);
         // Its cache of what a server serves is by address, and the next server has the address of an earlier one.
         let cache = self.kubeconfig.with_extension("cache");
@@ -39,7 +39,7 @@ impl Kubectl {
         Said { well: output.status.success(), out: text(&output.stdout), err: text(&output.stderr) }
     }
 
-    async fn apply(&self, folder: &Path) -> Said {
+    pub(crate) async fn apply(&self, folder: &Path) -> Said {
         self.run(&["apply", "--kustomize", folder.to_str().unwrap()]).await
     }
 
@@ -51,7 +51,7 @@ impl Kubectl {
 
 impl Said {
     #[track_caller]
-    fn well(self) -> String {
+    pub(crate) fn well(self) -> String {
         assert!(self.well, "{}{}", self.out, self.err);
         self.out
     }
@@ -82,7 +82,7 @@ async fn versions(plane: &ControlPlane) -> Vec<(String, String)> {
     versions
 }
 
-/// As in README.md. kubectl looks the kinds up before it applies anything, so that those of `k8s/crds` have to be there before.
+/// From a clone. kubectl looks the kinds up before it applies anything, so that those of `k8s/crds` have to be there before.
 #[tokio::test]
 async fn everything_is_applied_and_again_changes_nothing() {
     let plane = ControlPlane::private(Options::default()).await.unwrap();

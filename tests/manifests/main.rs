@@ -6,7 +6,9 @@ mod bootstrap;
 mod health;
 mod kubectl;
 mod operator;
+mod printed;
 mod waves;
+mod workloads;
 
 use std::path::{Path, PathBuf};
 
@@ -15,6 +17,13 @@ use kube::api::DynamicObject;
 /// A folder or file of `k8s/`.
 fn k8s(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../k8s").join(path).canonicalize().unwrap()
+}
+
+/// The first kustomization in a page of `docs/`.
+fn kustomization_in(page: &str) -> String {
+    let page = std::fs::read_to_string(k8s("../docs").join(page)).unwrap();
+    let lines = page.lines().skip_while(|line| *line != "    resources:");
+    lines.map_while(|line| line.strip_prefix("    ")).collect::<Vec<_>>().join("\n")
 }
 
 /// Kind and name.

@@ -62,7 +62,7 @@ fn two_run_under_the_name_that_the_policies_know() {
 
 /// The flake tags its images with the version of the workspace.
 #[test]
-fn manifests_name_the_images_of_this_version() {
+fn manifests_name_the_images_of_this_version_and_never_pull_them() {
     for file in [
         "operator/deployment.yaml",
         "agents/workloads/deployment.yaml",
@@ -70,11 +70,12 @@ fn manifests_name_the_images_of_this_version() {
         "agents/examples/scripted/applier.yaml",
     ] {
         let text = std::fs::read_to_string(k8s(file)).unwrap();
-        let tags: Vec<_> = text
-            .lines()
-            .filter(|line| line.contains("ghcr.io/hatrack/"))
-            .filter_map(|line| line.rsplit(':').next())
-            .collect();
-        assert!(!tags.is_empty() && tags.iter().all(|tag| *tag == env!("CARGO_PKG_VERSION")), "{file}: {tags:?}");
+        let lines: Vec<_> = text.lines().map(str::trim).collect();
+        let images: Vec<_> = lines.windows(2).filter(|pair| pair[0].contains(" localhost/hatrack")).collect();
+        assert!(!images.is_empty(), "{file}");
+        for pair in images {
+            assert!(pair[0].ends_with(concat!(":", env!("CARGO_PKG_VERSION"))), "{file}: {pair:?}");
+            assert!(!pair[0].starts_with("image:") || pair[1] == "imagePullPolicy: Never", "{file}: {pair:?}");
+        }
     }
 }

@@ -8,7 +8,8 @@ use std::path::{Path, PathBuf};
 use kube::api::DynamicObject;
 
 use crate::kubectl::built;
-use crate::{k8s, named};
+use crate::printed::print;
+use crate::{k8s, kustomization_in, named};
 
 fn wave(object: &DynamicObject) -> i32 {
     let annotations = object.metadata.annotations.as_ref();
@@ -53,14 +54,10 @@ async fn machines_hats_and_bindings_of_a_repository_come_last() {
     for file in ["hat.yaml", "binding.yaml"] {
         copy(k8s("hats/examples/trainer").join(file), file);
     }
-    let guide = std::fs::read_to_string(k8s("../docs/argocd.md")).unwrap();
-    let (_, patches) = guide.split_once("    patches:\n").unwrap();
-    let patches: Vec<_> = patches.lines().map_while(|line| line.strip_prefix("    ")).collect();
-    let patches = patches.join("\n").replace("hats/policy.yaml", "policy.yaml");
-    // Kustomize takes no absolute paths.
-    std::os::unix::fs::symlink(k8s("").canonicalize().unwrap(), place("k8s")).unwrap();
-    let resources = "resources: [k8s, gpu-1.yaml, hat.yaml, binding.yaml]";
-    std::fs::write(place("kustomization.yaml"), format!("{resources}\npatches:\n{patches}\n")).unwrap();
+    print("core", repository.path()).await;
+    let resources = "  - hatrack.yaml\n  - gpu-1.yaml\n  - hat.yaml\n  - binding.yaml\n";
+    let guide = kustomization_in("argocd.md").replace("hats/policy.yaml", "policy.yaml");
+    std::fs::write(place("kustomization.yaml"), guide.replace("  - hatrack.yaml\n", resources)).unwrap();
 
     let objects = built(repository.path()).await;
     for object in &objects {

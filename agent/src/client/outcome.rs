@@ -139,9 +139,7 @@ impl Failure {
                 "check with `kubectl get clusterrolebinding` whether this node may write; its certificate must name \
                  this node",
             ),
-            Self::NotServed => {
-                Some("install the CRDs: `kubectl apply -k https://github.com/hatrack/hatrack//k8s/crds`")
-            }
+            Self::NotServed => Some("install the CRDs: `hatrack manifests crds | kubectl apply -f -`"),
             Self::NotFound { kind, .. } if kind == "namespaces" => {
                 Some("create the namespace: `kubectl create namespace society-system`")
             }
@@ -149,8 +147,8 @@ impl Failure {
                 "the agent never takes a field by force; `kubectl get cn -o yaml --show-managed-fields` shows the owner",
             ),
             Self::Invalid { .. } => Some(
-                "the CRDs in the cluster may be older than the agent; update them: `kubectl apply -k \
-                 https://github.com/hatrack/hatrack//k8s/crds`",
+                "the CRDs in the cluster may be older than the agent; update them: `hatrack manifests crds | \
+                 kubectl apply -f -`",
             ),
             _ => None,
         }

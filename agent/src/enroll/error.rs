@@ -88,7 +88,7 @@ impl EnrollError {
                 "the token has expired or was revoked: create a new one with `hatrack token create NAME --class CLASS`",
             ),
             Self::Api(Failure::Forbidden { .. }) => {
-                Some("apply hatrack's roles: `kubectl apply -k https://github.com/hatrack/hatrack//k8s/rbac`")
+                Some("apply hatrack's roles: `hatrack manifests rbac | kubectl apply -f -`")
             }
             Self::Api(failure) => failure.hint(),
             Self::Denied(_) => Some("follow the message; the agent then retries by itself"),

@@ -158,10 +158,7 @@ async fn agent_recovers_from_missing_crds_and_a_lost_api_server() {
     setup.kubeconfig(&plane.kubeconfig_for(&identity).unwrap());
     let agent = setup.start();
     let line = agent.says("the API server does not serve this resource").await;
-    assert!(
-        line["hint"].as_str().unwrap().contains("kubectl apply -k https://github.com/hatrack/hatrack//k8s/crds"),
-        "{line}"
-    );
+    assert!(line["hint"].as_str().unwrap().contains("hatrack manifests crds | kubectl apply -f -"), "{line}");
     plane.install(Path::new(MANIFESTS)).await.unwrap();
     agent.ready().await;
 

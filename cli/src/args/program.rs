@@ -19,7 +19,7 @@ pub struct ProbeNvml {
 ///
 /// With --cluster, creates the default policy and the first hats in a folder, to try hats without Kubernetes.
 ///
-/// Without --cluster, run this in the repository of your cluster (`nix flake init --template github:hatrack/hatrack` creates one). It
+/// Without --cluster, run this in the repository of your cluster (`nix run .#new -- DIR` in a clone of hatrack creates one). It
 /// creates your key, a key for each host, the join token, the adb key that phones accept, the sops rules, and the limits of hats.
 ///
 /// Existing files are kept in both cases.
@@ -28,7 +28,7 @@ pub struct ProbeNvml {
 Examples:
   hatrack init --cluster lab
   nix run .#init
-  nix develop github:hatrack/hatrack --command hatrack init")]
+  nix develop --command hatrack init")]
 pub struct Init {
     /// Folder to create the cluster in; HATRACK_CLUSTER is ignored here
     #[arg(long, value_name = "DIR")]

@@ -26,7 +26,7 @@ use super::copies::Copies;
 use super::kind::{Kind, Namespaced};
 use super::request::HatRequest;
 use super::snapshot::Snapshot;
-use crate::hints::MANIFESTS;
+use crate::hints::apply_manifests;
 use crate::registration::{Registered, Registration, RegistrationError};
 
 /// Field manager for changes by people.
@@ -245,7 +245,9 @@ impl Answer {
             FORBIDDEN => "ask an administrator for this permission, or use `--context` for another context",
             NOT_FOUND => {
                 return Some(format!(
-                    "run `kubectl apply -k {MANIFESTS}/crds` if hatrack's resources are not installed; AI agents need {MANIFESTS}/agents"
+                    "run `{}` if hatrack's resources are not installed; AI agents need `{}`",
+                    apply_manifests("crds"),
+                    apply_manifests("agents")
                 ));
             }
             CONFLICT => "the object has changed or is in use: look at it, then try again",

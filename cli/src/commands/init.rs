@@ -28,7 +28,7 @@ pub fn run(options: &Init, printer: &Printer) -> anyhow::Result<Exit> {
         command.arg("--trust-domain").arg(domain);
     }
     let error = command.exec();
-    let hint = "run `nix run .#init`, or enter `nix develop github:hatrack/hatrack` first; \
+    let hint = "in the repository of your cluster, run `nix run .#init`, or enter `nix develop` first; \
         run `hatrack init --cluster DIR` to create a cluster in a folder without Nix";
     Err(CommandError::failed(format!("failed to start `{PROGRAM}`")).caused_by(error).with_hint(hint).into())
 }

@@ -83,7 +83,9 @@ fn trouble(row: &Row<'_>) -> String {
     let status = row.agent.status.clone().unwrap_or_default();
     match status.workload {
         Some(workload) if workload.state != WorkloadState::Running => workload.message,
-        None if row.agent.spec.template.is_some() => "waits for the workload controller (k8s/agents)".to_owned(),
+        None if row.agent.spec.template.is_some() => {
+            "waits for the workload controller (hatrack manifests agents)".to_owned()
+        }
         _ if row.health == Health::Silent => "the probe does not report".to_owned(),
         _ => status.health.map(|report| report.message).unwrap_or_default(),
     }

@@ -45,6 +45,7 @@ fn every_command_has_help() {
         "probe",
         "mcp",
         "init",
+        "manifests",
         "completions",
         "manual",
     ] {
@@ -108,6 +109,7 @@ fn completions_and_manual_pages_cover_every_command() {
         "-graph",
         "-hats",
         "-init",
+        "-manifests",
         "-manual",
         "-mcp",
         "-node-cordon",

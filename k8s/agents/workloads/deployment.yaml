@@ -24,11 +24,12 @@ spec:
           type: RuntimeDefault
       containers:
         - name: controller
-          image: ghcr.io/hatrack/hatrack-operator:0.1.0
+          image: localhost/hatrack-operator:0.1.0
+          imagePullPolicy: Never
           args: [workloads]
           env:
             - name: HATRACK_PROBE_IMAGE
-              value: ghcr.io/hatrack/hatrack:0.1.0
+              value: localhost/hatrack:0.1.0
           resources:
             requests:
               cpu: 10m

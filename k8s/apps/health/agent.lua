@@ -16,7 +16,7 @@ local status = obj.status or {}
 if obj.spec.template then
   local workload = status.workload
   if not workload or workload.observedGeneration ~= obj.metadata.generation then
-    return health("Progressing", "waiting for the workload controller (k8s/agents)")
+    return health("Progressing", "waiting for the workload controller (hatrack manifests agents)")
   elseif workload.state ~= "Running" then
     local states = { Starting = "Progressing", Stopped = "Suspended", Failed = "Degraded" }
     return health(states[workload.state] or "Unknown", workload.message)

@@ -5,7 +5,7 @@ end
 
 local status = obj.status
 if not status or status.observedGeneration ~= obj.metadata.generation then
-  return health("Progressing", "waiting for the workload controller (k8s/agents)")
+  return health("Progressing", "waiting for the workload controller (hatrack manifests agents)")
 end
 if status.problem then
   return health("Degraded", status.problem)

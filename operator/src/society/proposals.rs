@@ -41,7 +41,7 @@ impl Reconciler for Proposals {
         let mut actions = gate.decide(cases);
         if !actions.is_empty() && !canary::is_refused(&self.canary, &forgery(), FORGERY_REFUSED, self.timeout).await? {
             tracing::error!(
-                hint = "apply k8s/agents/policies",
+                hint = "run `hatrack manifests agents/policies | kubectl apply -f -`",
                 "the admission policy of proposals is missing: rejecting all open ones"
             );
             actions = Gate { has_admission: false, ..gate }.decide(cases);

@@ -29,7 +29,9 @@ pub enum Problem {
     Invalid(#[from] Invalid),
     #[error("failed to build a request")]
     Request(#[from] serde_json::Error),
-    #[error("the admission policies that limit the workload controller are missing: apply k8s/agents/policies")]
+    #[error(
+        "the admission policies that limit the workload controller are missing: run `hatrack manifests agents/policies | kubectl apply -f -`"
+    )]
     PolicyMissing,
     #[error("a {0} of this name exists that hatrack has not created: choose another name")]
     Foreign(String),

@@ -99,6 +99,16 @@ fn template_is_kept_and_completed() {
 }
 
 #[test]
+fn imported_image_of_the_probe_is_never_pulled() {
+    let probe = json!({"url": "http://a", "model": "a"});
+    let agent = agent(json!({"template": {"spec": {"containers": [{"name": "a"}]}}, "probe": probe}));
+    for (image, policy) in [("localhost/hatrack:1", json!("Never")), ("localhost:5000/hatrack:1", json!(null))] {
+        let deployment = deployment(&agent, None, image).unwrap().unwrap();
+        assert_eq!(deployment["spec"]["template"]["spec"]["containers"][1]["imagePullPolicy"], policy, "{image}");
+    }
+}
+
+#[test]
 fn invalid_template_is_refused_with_the_field() {
     for (spec, words) in [
         (json!({"template": {}}), "no spec.containers"),

@@ -21,7 +21,7 @@ async fn hats_work_without_the_new_kinds_and_no_unknown_umwelt_admits() {
     let viewer = lab.account("viewer");
     viewer.until("hatrack hats", "lab/early");
     viewer.does("hatrack plan");
-    admin.gets("hatrack agents", 2, "k8s/agents");
+    admin.gets("hatrack agents", 2, "hatrack manifests agents");
     let shown = lab.plane.folder().join("top");
     let _top = hatrack_testbed::Program::start(
         viewer.command("hatrack top --plain").stdout(std::fs::File::create(&shown).unwrap()),

@@ -144,7 +144,7 @@ async fn nothing_is_created_without_the_policies(lab: &Lab) {
     for (policy, file) in [("hatrack-agents", "agents"), ("hatrack-workloads", "workloads-fence")] {
         lab.remove_policy(policy).await;
         admin.create("Agent", file, template());
-        admin.until(&format!("hatrack agents {file}"), "apply k8s/agents/policies");
+        admin.until(&format!("hatrack agents {file}"), "hatrack manifests agents/policies");
         admin.gets(&format!("kubectl get deployment {file}"), 1, "NotFound");
         lab.install(&format!("agents/policies/{file}.yaml")).await;
     }

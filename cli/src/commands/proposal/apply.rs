@@ -17,7 +17,7 @@ use crate::cluster::kubernetes::{self, Kubernetes};
 use crate::cluster::{Cluster, MAX_ATTEMPTS};
 use crate::errors::{self, CommandError};
 use crate::exit::{Exit, until_terminated};
-use crate::hints::MANIFESTS;
+use crate::hints::apply_manifests;
 use crate::output::Printer;
 use crate::view::proposals;
 use crate::view::table::clean;
@@ -116,7 +116,7 @@ impl Applier<'_> {
     /// Makes the change, and writes its result. `None` if the proposal has ended meanwhile.
     async fn apply(&self, proposal: &Proposal) -> anyhow::Result<Option<ProposalResult>> {
         if !self.kubernetes.refuses_forgeries(&proposal.namespace().unwrap_or_default()).await? {
-            let hint = format!("run `kubectl apply -k {MANIFESTS}/policies`");
+            let hint = format!("run `{}`", apply_manifests("agents/policies"));
             return Err(CommandError::refused(
                 "the admission policy of proposals is missing, so an approval proves nothing",
                 hint,

@@ -66,7 +66,8 @@ spec:
             name: scout
       containers:
         - name: agent
-          image: ghcr.io/hatrack/hatrack:0.1.0
+          image: localhost/hatrack:0.1.0
+          imagePullPolicy: Never
           command: [sh, /scripts/scout.sh, /memory]
           volumeMounts:
             - name: scripts

@@ -54,7 +54,8 @@ spec:
           type: RuntimeDefault
       containers:
         - name: applier
-          image: ghcr.io/hatrack/hatrack:0.1.0
+          image: localhost/hatrack:0.1.0
+          imagePullPolicy: Never
           args: [proposal, apply, --watch]
           securityContext:
             allowPrivilegeEscalation: false

@@ -1,0 +1,55 @@
+#!/usr/bin/env bash
+# Runs the workload controller on the control planes, from the image of this system. It leaves a controller that somebody else applied.
+#
+#   KUBECONFIG   kubeconfig of the administrator
+#   MANIFESTS    k8s/agents/workloads
+#   IMAGE        archive of the controller's image, which k3s imports
+#   NODE         name of this node
+#   PATIENCE     seconds to wait for the import [default: 300]
+set -euo pipefail
+
+readonly deployment=(deployment hatrack-workloads --namespace society-system)
+readonly label=app.kubernetes.io/managed-by owner=hatrack-nixos
+
+is_foreign() {
+  local found
+  found=$(kubectl get "${deployment[@]}" --ignore-not-found --output json) || exit 1
+  [ -n "$found" ] && [ "$(jq --raw-output --arg key "$label" '.metadata.labels[$key]' <<<"$found")" != "$owner" ]
+}
+
+apply() { kubectl apply --server-side --force-conflicts --field-manager "$owner" --filename "$1" >&2; }
+
+# Only control planes run this script, so only they can say when their image is new.
+on_control_planes() {
+  jq --arg key "$label" --arg owner "$owner" --arg role node-role.kubernetes.io/control-plane '
+    .metadata.labels[$key] = $owner
+    | .spec.template.spec += {nodeSelector: {($role): "true"}, tolerations: [{key: $role, operator: "Exists", effect: "NoSchedule"}]}'
+}
+
+# wait_for_image NAME ID
+wait_for_image() {
+  local end=$((SECONDS + ${PATIENCE:-300})) socket=unix:///run/k3s/containerd/containerd.sock said
+  until said=$(crictl --runtime-endpoint "$socket" --image-endpoint "$socket" inspecti --output json "$1" 2>&1) && [[ $said = *"\"$2\""* ]]; do
+    if [ "$SECONDS" -ge "$end" ]; then
+      printf '%s\n' "$said" "error: k3s has not imported $1 with the id $2" \
+        "hint: \`journalctl --unit k3s --grep import\` says why; a full disk is a common cause" >&2
+      exit 1
+    fi
+    sleep 2
+  done
+}
+
+if is_foreign; then
+  echo "the Deployment hatrack-workloads is your own, and stays as it is; to replace it, delete it and restart this service" >&2
+  exit 0
+fi
+apply "$MANIFESTS/rbac.yaml"
+manifest=$(kubectl create --dry-run=client --output json --filename "$MANIFESTS/deployment.yaml" | on_control_planes)
+apply - <<<"$manifest"
+
+# An upgrade can keep the tag. The id of each node's image is in the pod template, so that a new one restarts the pod.
+archive=$(tar --extract --gzip --to-stdout --file "$IMAGE" manifest.json)
+id=sha256:$(jq --raw-output '.[0].Config | rtrimstr(".json")' <<<"$archive")
+wait_for_image "$(jq --raw-output '.[0].RepoTags[0]' <<<"$archive")" "$id"
+kubectl patch "${deployment[@]}" --type merge \
+  --patch "$(jq --null-input --arg key "image.society.zeta.io/$NODE" --arg id "$id" '.spec.template.metadata.annotations[$key] = $id')" >&2
