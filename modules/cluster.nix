@@ -80,7 +80,10 @@ in
         type = types.nullOr ipAddress;
         default = null;
         example = "10.0.0.7";
-        description = "Fixed IP address at which the other machines reach this one.";
+        description = ''
+          Fixed IP address at which the other machines reach this one. Reserve it in the DHCP server, or enable
+          {option}`hatrack.staticAddress`.
+        '';
       };
 
       hardwareId = mkOption {

@@ -31,6 +31,7 @@ let
     report = ./report.nix;
     secrets = ./secrets.nix;
     society = ./society.nix;
+    static-address = ./static-address.nix;
     tpm = ./tpm.nix;
     trial = ./trial.nix;
     updates = ./updates.nix;

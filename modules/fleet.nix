@@ -85,6 +85,7 @@ in
           system
           ;
         agent = agent.settings.listen;
+        isStatic = config.hatrack.staticAddress.enable;
         power = if power.by == null then null else power;
         serves = config.hatrack.k3s.enable && config.hatrack.k3s.role == "server";
       };

@@ -92,6 +92,13 @@ let
     boot.loader.systemd-boot.enable = true;
   };
 
+  static = {
+    enable = true;
+    interface = "eno1";
+    prefixLength = 24;
+    gateway = "10.0.0.254";
+  };
+
   updates = {
     enable = true;
     flake = "https://example.org/cluster.git";
@@ -112,6 +119,67 @@ let
     "a MAC address of another host".worker = {
       hatrack.host.macAddresses = [ "A0-36-9F-12-34-56" ];
       __words = "hatrack.host.macAddresses of subject has an address of founder";
+    };
+    "a static address without an address".phone-orchestrator = {
+      hatrack.host.address = lib.mkForce null;
+      hatrack.staticAddress = static;
+      __words = "set hatrack.host.address";
+    };
+    "a static address without a prefix length".worker = {
+      hatrack.staticAddress = removeAttrs static [ "prefixLength" ];
+      __words = "hatrack.staticAddress.prefixLength of subject must be between 1 and 32";
+    };
+    "a prefix length of IPv6 for an address of IPv4".worker = {
+      hatrack.staticAddress = static // {
+        prefixLength = 64;
+      };
+      __words = "hatrack.staticAddress.prefixLength of subject must be between 1 and 32";
+    };
+    "a static address without an interface".worker = {
+      hatrack.staticAddress = removeAttrs static [ "interface" ];
+      __words = "hatrack.staticAddress.interface of subject is not set";
+    };
+    "an interface of a static address that is not enabled".worker = {
+      hatrack.staticAddress = removeAttrs static [ "enable" ];
+      __words = "set hatrack.staticAddress.enable";
+    };
+    "a broadcast address as a static address".worker = {
+      hatrack.host.address = "10.0.0.255";
+      hatrack.staticAddress = static;
+      __words = "is the first or last address of its network";
+    };
+    "a gateway in another network".worker = {
+      hatrack.staticAddress = static // {
+        gateway = "10.0.1.254";
+      };
+      __words = "is outside 10.0.0.2/24";
+    };
+    "a gateway of another family".worker = {
+      hatrack.staticAddress = static // {
+        gateway = "fe80::1";
+      };
+      __words = "is outside 10.0.0.2/24";
+    };
+    "a host that is its own gateway".worker = {
+      hatrack.staticAddress = static // {
+        gateway = "10.0.0.2";
+      };
+      __words = "is its own address";
+    };
+    "a static address and DHCP on one interface".worker = {
+      hatrack.staticAddress = static;
+      networking.interfaces.eno1.useDHCP = true;
+      __words = "unset networking.interfaces.eno1.useDHCP";
+    };
+    "a static address without systemd-networkd".worker = {
+      hatrack.staticAddress = static;
+      networking.useNetworkd = false;
+      __words = "needs systemd-networkd";
+    };
+    "a static address with NetworkManager".worker = {
+      hatrack.staticAddress = static;
+      networking.networkmanager.enable = true;
+      __words = "needs systemd-networkd";
     };
     "a BMC without an address".worker = {
       hatrack.host.power.by = "redfish";
@@ -494,6 +562,31 @@ let
         {
           class = "worker";
           module = { };
+        }
+        {
+          class = "worker";
+          module.hatrack.staticAddress = static;
+        }
+        {
+          class = "worker";
+          module.hatrack = {
+            host.macAddresses = [ "a0:36:9f:12:34:57" ];
+            staticAddress = {
+              enable = true;
+              prefixLength = 32;
+              gateway = "10.0.1.254";
+            };
+          };
+        }
+        {
+          class = "phone-orchestrator";
+          module.hatrack = {
+            host.address = "fd00::7";
+            staticAddress = static // {
+              prefixLength = 64;
+              gateway = "fe80::1";
+            };
+          };
         }
         {
           class = "gpu-worker";
