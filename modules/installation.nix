@@ -6,14 +6,26 @@
 }:
 let
   inherit (config.hatrack) agent cluster host;
+  inherit (config.disko) devices;
 
+  # A content of disko, and all that it contains.
   layers =
     content:
-    [ content ]
-    ++ lib.optionals (content ? content && content.content != null) (layers content.content);
-  partitions = lib.concatMap (disk: lib.attrValues (disk.content.partitions or { })) (
-    lib.attrValues config.disko.devices.disk
+    lib.optionals (content != null) (
+      [ content ]
+      ++ lib.concatMap (part: layers (part.content or null)) (
+        [ content ] ++ partitionsOf content ++ lib.attrValues (content.lvs or { })
+      )
+    );
+  partitionsOf = content: if content.type == "gpt" then lib.attrValues content.partitions else [ ];
+  contents = lib.concatMap layers (
+    lib.concatMap lib.attrValues [
+      devices.disk
+      devices.lvm_vg
+      devices.mdadm
+    ]
   );
+  luks = lib.filter (content: content.type == "luks") contents;
 in
 {
   _class = "nixos";
@@ -24,7 +36,7 @@ in
     internal = true;
     description = "Facts for `nix run .#install`.";
     default = {
-      inherit (config.hatrack.host) class install;
+      inherit (config.hatrack.host) address class install;
       inherit (config.nixpkgs.hostPlatform) system;
       # The installer asks the founder itself whether it is Ready, because there is no cluster yet.
       founds = cluster.founder == host.name;
@@ -35,10 +47,17 @@ in
       report = config.hardware.facter.reportPath != null;
       # The initrd must have the driver of the disk, because all other modules are on that disk.
       initrdModules = config.boot.initrd.availableKernelModules ++ config.boot.initrd.kernelModules;
-      disks = lib.mapAttrsToList (_: disk: disk.device) config.disko.devices.disk;
-      encrypted = lib.any (
-        partition: lib.any (layer: layer.type == "luks") (layers partition.content)
-      ) partitions;
+      disks = lib.mapAttrsToList (_: disk: disk.device) devices.disk;
+      # disko finds these by name, so no other disk may have them.
+      labels = {
+        partition = lib.catAttrs "label" (lib.concatMap partitionsOf contents);
+        pool = lib.attrNames devices.zpool;
+        volumeGroup = lib.attrNames devices.lvm_vg;
+        luks = lib.catAttrs "name" luks;
+      };
+      encrypted = luks != [ ];
+      network = import ../lib/network-facts.nix { inherit config lib; };
+      sshPorts = config.services.openssh.ports;
       # Path of the key that decrypts the host's secrets.
       hostKey = if config.hatrack.secrets.file == null then null else config.hatrack.secrets.hostKey;
       # Path of the enrollment token. It is null if the token is among the host's secrets, which are in /run.

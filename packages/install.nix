@@ -1,9 +1,12 @@
 # `nix run .#install`, with the programs that it calls.
 {
+  bash,
   coreutils,
   gawk,
   gnugrep,
   gnused,
+  gnutar,
+  gzip,
   hatrack,
   jq,
   lib,
@@ -17,6 +20,7 @@
 }:
 runCommand "hatrack-install"
   {
+    buildInputs = [ bash ];
     nativeBuildInputs = [
       makeWrapper
       shellcheck
@@ -28,9 +32,11 @@ runCommand "hatrack-install"
     };
   }
   ''
-    shellcheck ${./install.sh} ${./look.sh}
+    shellcheck ${./install.sh} ${./install}/*.sh ${./look.sh}
     install -D -m 755 ${./install.sh} $out/libexec/hatrack/install.sh
+    install -D -m 644 -t $out/libexec/hatrack/install ${./install}/*.sh
     install -D -m 644 ${./look.sh} $out/libexec/hatrack/look.sh
+    patchShebangs --host $out/libexec/hatrack/install.sh
     # The user's own ssh comes first, because it supports the user's agents and hardware keys.
     makeWrapper $out/libexec/hatrack/install.sh $out/bin/hatrack-install \
       --set HATRACK_LIBEXEC $out/libexec/hatrack \
@@ -40,6 +46,8 @@ runCommand "hatrack-install"
           gawk
           gnugrep
           gnused
+          gnutar
+          gzip
           hatrack
           jq
           nix

@@ -4,16 +4,80 @@
 #   sh look.sh /dev/disk/by-id/FIRST /dev/disk/by-id/SECOND
 set -eu
 sysfs=${SYSFS:-/sys}
+PATH=$PATH:/usr/sbin:/sbin
 
-# Prints a line for a disk: its path, its size in bytes or `missing`, and its content.
+# column DEVICE COLUMN: prints nothing if lsblk is too old for the column.
+column() { lsblk --noheadings --nodeps --raw --bytes --output "$2" "$1" 2>/dev/null || true; }
+
+size() { blockdev --getsize64 "$1" 2>/dev/null || column "$1" SIZE; }
+
+# Prints a line for a disk: its path, its size in bytes, and its content.
 disk() {
-  if [ ! -b "$1" ]; then
-    echo "disk=$1 missing"
-    return
+  if listing=$(lsblk --noheadings --raw --output NAME,FSTYPE,LABEL,MOUNTPOINT "$1" 2>/dev/null); then
+    content=$(printf '%s\n' "$listing" | awk 'NF > 1 { line = line (line ? ", " : "") $0 } END { print line }')
+  else
+    content="content that lsblk cannot read"
   fi
-  content=$(lsblk --noheadings --raw --output NAME,FSTYPE,LABEL,MOUNTPOINT "$1" 2>/dev/null |
-    awk 'NF > 1 { line = line (line ? ", " : "") $0 } END { print line }')
-  echo "disk=$1 $(blockdev --getsize64 "$1" 2>/dev/null || lsblk --noheadings --nodeps --bytes --output SIZE "$1") ${content:-no known content}"
+  printf '%s\n' "disk=$1 $(size "$1") ${content:-no known content}"
+}
+
+# Prints what a restart does not change: size, serial number, and the file systems of the disk and its partitions. Names of the kernel,
+# mount points and mapped devices do change.
+identity() {
+  serial=$(column "$1" SERIAL | sed 's/\\x20//g')
+  content=$(lsblk --noheadings --raw --bytes --output TYPE,SIZE,FSTYPE,LABEL,UUID "$1" 2>/dev/null |
+    awk 'NR == 1 || $1 == "part" { $1 = $1; print }' | LC_ALL=C sort | tr '\n' ';')
+  bytes=$(size "$1")
+  printf '%s\n' "identity=$1 ${bytes:-0} ${serial:--} $content"
+}
+
+# Prints why a device cannot take a layout. An eMMC has small areas that look like disks.
+unfit() {
+  case $(column "$1" KNAME,TYPE,RO) in
+  mmcblk*boot* | mmcblk*rpmb*) printf '%s\n' "unfit=$1 a boot or RPMB area of an eMMC" ;;
+  *' part '*) printf '%s\n' "unfit=$1 a partition" ;;
+  *' 1') printf '%s\n' "unfit=$1 read-only" ;;
+  esac
+}
+
+# Prints the names in /dev/disk/by-id that udev has recorded for a device number, even if their links lead to another one.
+ids() { sed -n 's|^S:disk/by-id/||p' "/run/udev/data/b$1" 2>/dev/null || true; }
+
+# Prints the other disks that have the id of a disk. Without a record of udev, the serial number in the id decides.
+twins() {
+  itself=$(readlink -f "$1")
+  printf '%s\n' "$claims" | ID=${1##*/} awk -v itself="$itself" '
+    $1 != itself && ($2 == "id" ? $3 == ENVIRON["ID"] : $3 != "" && index(ENVIRON["ID"], "_" $3)) { print $1 }' |
+    while read -r twin; do printf '%s\n' "twin=$1 $twin"; done
+}
+
+# claims_of DEVICE IDS: prints its ids for `twins`, or else its serial number.
+claims_of() {
+  case $1 in /dev/mmcblk*boot* | /dev/mmcblk*rpmb* | /dev/mmcblk*gp*) return ;; esac
+  for id in $2; do printf '%s\n' "$1 id $id"; done
+  [ -n "$2" ] || printf '%s\n' "$1 serial $(column "$1" SERIAL)"
+}
+
+# Prints the names on a disk by which disko finds or removes things: KIND NAME DEVICE. A volume group is `?` if LVM does not answer.
+holds() {
+  listing=$(lsblk --noheadings --raw --output KNAME,NAME,TYPE,FSTYPE,LABEL,UUID,PARTLABEL "$1" 2>/dev/null) || {
+    [ "$(size "$1")" = 0 ] || echo "unread=$1"
+    return 0
+  }
+  printf '%s\n' "$listing" | awk -F '[ ]' '
+    function found(kind, name) { if (name != "") print kind, name, ($1 ~ /^dm-/ ? "/dev/mapper/" $2 : "/dev/" $1) }
+    $3 == "part" { found("partition", $7) }
+    $3 == "crypt" { found("luks", $2) }
+    $4 == "zfs_member" { found("pool", $5) }
+    $4 ~ /_raid_member$/ { found("array", $6 != "" ? $6 : $4) }
+    $4 == "btrfs" { found("btrfs", $6) }
+    $4 == "LVM2_member" { found("volumeGroup", "?") }' |
+    while read -r kind label part; do
+      if [ "$kind" = volumeGroup ] && group=$(pvs --noheadings --options vg_name "$part" 2>/dev/null </dev/null); then
+        label=$(printf %s "$group" | tr -d ' ')
+      fi
+      [ -z "$label" ] || printf '%s\n' "holds=$1 $kind $label $part"
+    done
 }
 
 # Prints the mount points of a disk, and whether it has active swap. The disk of the running system does not count: it is free once the
@@ -32,7 +96,11 @@ busy() {
       split($(i + 2), source, "/")
       if ($3 in part || $(i + 2) in part || ($(i + 1) == "zfs" && source[1] in pool)) print $5
     }' /proc/swaps /proc/self/mountinfo | sort -u)
-  printf '%b\n' "$uses" | grep -qx / || printf '%b\n' "$uses" | sed -n "s|^.|busy=$1 &|p"
+  if printf '%b\n' "$uses" | grep -qx /; then
+    printf '%s\n' "root=$1"
+  else
+    printf '%b\n' "$uses" | while read -r place; do [ -z "$place" ] || printf '%s\n' "busy=$1 $place"; done
+  fi
 }
 
 # Prints the kernel modules that a disk needs, one on each line. Newer kernels name a module for built-in drivers too, and a driver that is
@@ -40,7 +108,7 @@ busy() {
 drivers() {
   at=$(readlink -f "$sysfs/class/block/$(basename "$(readlink -f "$1")")")
   while [ -n "$at" ] && [ "$at" != / ] && [ "$at" != "$sysfs" ]; do
-    if [ -e "$at/driver/module" ] && ! everywhere "$at"; then echo "driver=$1 $(basename "$(readlink -f "$at/driver/module")")"; fi
+    if [ -e "$at/driver/module" ] && ! everywhere "$at"; then printf '%s\n' "driver=$1 $(basename "$(readlink -f "$at/driver/module")")"; fi
     at=$(dirname "$at")
   done
 }
@@ -69,6 +137,38 @@ secure_boot() {
   fi
 }
 
+# Prints the kind of a network interface, from its folder in sysfs.
+kind_of() {
+  type=$(sed -n 's/^DEVTYPE=//p' "$1/uevent" 2>/dev/null || true)
+  if [ -e "$1/wireless" ] || [ -e "$1/phy80211" ]; then type=wlan; fi
+  if [ -e "$1/tun_flags" ]; then type=wireguard; fi
+  case $type in
+  wlan | wwan | ppp | vlan | bond | bridge) echo "$type" ;;
+  wireguard) echo tunnel ;;
+  *) if [ -e "$1/device" ]; then echo cable; else echo virtual; fi ;;
+  esac
+}
+
+# Prints both ends of this connection, the interfaces with their signal (1, 0 or unknown), their addresses, and the default gateways.
+network() {
+  echo "connection=${SSH_CONNECTION-}"
+  for port in "$sysfs"/class/net/*; do
+    if [ ! -e "$port/address" ] || [ "${port##*/}" = lo ]; then continue; fi
+    # The ports of a bond show the address of the bond.
+    mac=$(cat "$port/bonding_slave/perm_hwaddr" 2>/dev/null || cat "$port/address" 2>/dev/null || true)
+    if [ -e "$port/device" ]; then echo "mac=$mac"; fi
+    echo "link=${port##*/} $(kind_of "$port") ${mac:--} $(cat "$port/carrier" 2>/dev/null || echo unknown)"
+  done
+  ip -o link 2>/dev/null | awk '{ sub(/[@:].*/, "", $2); for (i = 3; i < NF; i++) if ($i == "altname") { sub(/\\$/, "", $(i + 1)); print "altname=" $2, $(i + 1) } }'
+  ip -o addr 2>/dev/null | awk '$3 ~ /^inet/ { sub(/\/.*/, "", $4); print "address=" $2, $4, (/ dynamic / ? "dynamic" : "static") }'
+  for family in -4 -6; do
+    ip $family route 2>/dev/null | awk '$1 == "default" {
+      via = ""
+      for (i = 2; i < NF; i++) if ($i == "via") via = $(i + 1); else if ($i == "dev" && via ~ /[.:]/) print "gateway=" $(i + 1), via
+    }'
+  done
+}
+
 echo "architecture=$(uname -m)"
 echo "hostname=$(uname -n)"
 echo "memory=$(awk '/^MemTotal:/ { print $2 }' /proc/meminfo)"
@@ -79,19 +179,41 @@ else
   echo uefi=no
 fi
 if [ -e "$sysfs/class/tpmrm/tpmrm0" ]; then echo tpm=yes; else echo tpm=no; fi
-if grep -q '^VARIANT_ID="\{0,1\}installer' /etc/os-release 2>/dev/null; then echo installer=yes; else echo installer=no; fi
+# nixos-anywhere restarts every other system, even the installer of another distribution.
+if grep -Eqs '^ID(_LIKE)?="?nixos' /etc/os-release && grep -Eq '^VARIANT_ID="?installer' /etc/os-release; then
+  echo installer=yes
+else
+  echo installer=no
+fi
 # What a hardware id can be. Only root can read the UUID.
 if [ -e "$sysfs/class/dmi/id/product_uuid" ]; then echo "id=$(cat "$sysfs/class/dmi/id/product_uuid" 2>/dev/null || echo unreadable)"; fi
 if [ -r "$sysfs/firmware/devicetree/base/serial-number" ]; then echo "id=$(tr -d '\0' <"$sysfs/firmware/devicetree/base/serial-number")"; fi
-for port in "$sysfs"/class/net/*; do
-  # The ports of a bond show the address of the bond.
-  if [ -e "$port/device" ]; then echo "mac=$(cat "$port/bonding_slave/perm_hwaddr" 2>/dev/null || cat "$port/address")"; fi
-done
+network
 for service in k3s hatrack-agent; do
-  if command -v systemctl >/dev/null && systemctl is-active --quiet "$service"; then echo "running=$service"; fi
+  if command -v systemctl >/dev/null && systemctl is-active --quiet "$service" 2>/dev/null; then echo "running=$service"; fi
 done
+claims=
+while read -r kernel_name number capacity; do
+  if [ "${capacity:-0}" = 0 ]; then continue; fi
+  names=$(ids "$number")
+  printf '%s\n' "block=/dev/$kernel_name $capacity ${names%%[[:space:]]*}"
+  holds "/dev/$kernel_name"
+  claims="$claims
+$(claims_of "/dev/$kernel_name" "$names")"
+done <<DEVICES
+$(lsblk --noheadings --nodeps --raw --bytes --output KNAME,MAJ:MIN,SIZE 2>/dev/null)
+DEVICES
 for path in "$@"; do
+  if [ ! -b "$path" ]; then
+    printf '%s\n' "disk=$path missing"
+    continue
+  fi
+  printf '%s\n' "device=$path $(readlink -f "$path")"
+  lsblk "$path" >/dev/null 2>&1 || printf '%s\n' "unread=$path"
   disk "$path"
+  identity "$path"
+  unfit "$path"
+  twins "$path"
   busy "$path"
   drivers "$path"
 done

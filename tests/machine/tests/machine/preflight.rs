@@ -18,7 +18,7 @@ const INSTALL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../packages/insta
 
 /// What is wrong with every machine that was restored: QEMU's own firmware, and little memory.
 const LEGACY: &str = "it was not started by UEFI: switch its firmware from legacy to UEFI";
-const MEMORY: &str = "MiB of memory, but the installer needs 1464";
+const MEMORY: &str = "MiB of memory, but the installer needs 1464:";
 
 /// The modules by which a host of Nix reaches the disks of these machines.
 const DRIVERS: [&str; 2] = ["virtio_pci", "virtio_blk"];
@@ -112,7 +112,7 @@ impl Target {
     /// The reasons beside those that every restored machine has.
     fn refusal_beside(&self, host: &Host<'_>) -> Vec<String> {
         let mut reasons = self.refusal(host);
-        reasons.retain(|reason| reason != LEGACY && !reason.ends_with(MEMORY));
+        reasons.retain(|reason| reason != LEGACY && !reason.contains(MEMORY));
         reasons
     }
 }
@@ -136,7 +136,8 @@ fn by_id(disk: &str) -> String {
 }
 
 fn in_use(disk: &str, how: &str) -> String {
-    let advice = "its data would be erased: make sure that this is the right machine, then unmount it there";
+    let remedy = if how == "swap" { "run swapoff" } else { "unmount it" };
+    let advice = format!("its data would be erased: make sure that this is the right machine, then {remedy} there");
     format!("{} is in use ({how}), and {advice}", by_id(disk))
 }
 
@@ -153,7 +154,7 @@ async fn a_machine_that_cannot_be_installed_is_refused_for_each_reason_and_keeps
     as_newer_kernels_name_drivers(&target).await;
     let both = ["system", "data"];
     let reasons = target.refusal(&host(&both));
-    assert!(matches!(&reasons[..], [legacy, memory] if legacy == LEGACY && memory.ends_with(MEMORY)), "{reasons:?}");
+    assert!(matches!(&reasons[..], [legacy, memory] if legacy == LEGACY && memory.contains(MEMORY)), "{reasons:?}");
 
     let another = Host { system: "aarch64-linux", disks: &["system", "absent"], drivers: &["virtio-pci"] };
     let reasons = target.refusal_beside(&another);
