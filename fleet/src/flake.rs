@@ -31,6 +31,9 @@ pub struct Host {
     pub class: Class,
     pub system: String,
     pub address: Option<IpAddr>,
+    /// Whether the system gives itself that address, in place of DHCP.
+    #[serde(default)]
+    pub is_static: bool,
     /// Where its agent listens.
     pub agent: String,
     pub founds: bool,

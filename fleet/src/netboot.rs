@@ -196,10 +196,12 @@ async fn confirm(keyboard: &mut Keyboard, candidates: &[Candidate<'_>]) -> Resul
         for disk in host.disks.iter().filter_map(|disk| report.disk(disk)) {
             say(format!("  erases {disk}"));
         }
-        if let Some(fixed) = host.address.filter(|fixed| fixed != address) {
-            say(format!(
+        match host.address.filter(|fixed| fixed != address) {
+            Some(fixed) if host.is_static => say(format!("  moves to its static address {fixed}")),
+            Some(fixed) => say(format!(
                 "  warning: its hatrack.host.address is {fixed}: reserve that in the router, and restart the machine"
-            ));
+            )),
+            None => {}
         }
     }
     let answer = format!("erase {}", candidates.len());

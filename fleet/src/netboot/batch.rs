@@ -12,10 +12,12 @@ use tempfile::NamedTempFile;
 
 use super::guards::Candidate;
 use crate::hint::reason;
-use crate::process::{command, output, ssh};
+use crate::process::{command, output, ssh, within};
 use crate::terminal::{Progress, say};
 
 const AT_ONCE: usize = 4;
+/// For the founder's kubeconfig. `install` limits its own waits.
+const ANSWER: Duration = Duration::from_mins(2);
 const KUBECONFIG: &str = "/etc/rancher/k3s/k3s.yaml";
 
 pub struct Batch<'a> {
@@ -42,7 +44,7 @@ impl<'a> Batch<'a> {
         for founder in founders {
             let result = self.one(founder, None).await;
             if result.is_ok() {
-                let address = founder.address;
+                let address = founder.final_address();
                 say(format!(
                     "Get access to the cluster: (umask 077; ssh root@{address} cat {KUBECONFIG} | sed s/127.0.0.1/{address}/ >kubeconfig)"
                 ));
@@ -77,14 +79,19 @@ impl<'a> Batch<'a> {
         self.folder.join(format!("{}.known_hosts", candidate.host.name))
     }
 
-    /// The reported host key is the only one that ssh accepts, so no other machine at this address is erased. The output goes to a
-    /// file: a pipe would end the installation half-way if this program is killed.
+    /// The reported host key is the only one that ssh accepts, so no other machine at this address is erased; and `install` refuses
+    /// disks that differ from those in the report. The output goes to a file: a pipe would end the installation half-way if this program
+    /// is killed.
     async fn run_install(&self, candidate: &Candidate<'_>, kubeconfig: Option<&Path>) -> Result<()> {
         let Candidate { host, address, report } = candidate;
         let path = self.folder.join(format!("{}.log", host.name));
         let log = File::create(&path).with_context(|| format!("cannot create {}", path.display()))?;
-        fs::write(self.known_hosts(candidate), format!("{address} {}\n", report.host_key))
+        let mut addresses = vec![address.to_string(), candidate.final_address().to_string()];
+        addresses.dedup();
+        fs::write(self.known_hosts(candidate), format!("{} {}\n", addresses.join(","), report.host_key))
             .context("cannot store its host key")?;
+        let confirmed = self.folder.join(format!("{}.confirmed", host.name));
+        fs::write(&confirmed, &report.look).context("cannot store which disks were confirmed")?;
         let mut install = command("hatrack-install");
         install.args([
             &host.attribute,
@@ -95,6 +102,7 @@ impl<'a> Batch<'a> {
             &host.attribute,
         ]);
         install.args(self.arguments).env("HATRACK_KNOWN_HOSTS", self.known_hosts(candidate));
+        install.env("HATRACK_CONFIRMED", confirmed);
         install.envs(kubeconfig.map(|file| ("KUBECONFIG", file))).stdout(log.try_clone()?).stderr(log);
         let mut install = install.spawn().context("cannot start hatrack-install")?;
         loop {
@@ -120,8 +128,8 @@ impl<'a> Batch<'a> {
         let identity = self.arguments.iter().skip_while(|word| *word != "--identity").nth(1);
         let mut options = vec!["-o", "StrictHostKeyChecking=yes", "-o", &known];
         options.extend(identity.into_iter().flat_map(|file| ["-i", file]));
-        let address = founder.address.to_string();
-        let text = output(&mut ssh(&address, &options, &["cat", KUBECONFIG])?).await?;
+        let address = founder.final_address().to_string();
+        let text = within(ANSWER, output(&mut ssh(&address, &options, &["cat", KUBECONFIG])?)).await?;
         let mut file = NamedTempFile::new()?;
         file.write_all(text.replace("127.0.0.1", &address).as_bytes())?;
         Ok(file)

@@ -17,6 +17,13 @@ pub struct Candidate<'a> {
     pub report: &'a Report,
 }
 
+impl Candidate<'_> {
+    /// The address of the installed system. One from DHCP stays that of the installer.
+    pub fn final_address(&self) -> IpAddr {
+        self.host.address.filter(|_| self.host.is_static).unwrap_or(self.address)
+    }
+}
+
 /// Whether a host may be installed at all. `again` has the hosts that may be so a second time.
 pub fn check_host(host: &Host, members: &Members, again: &[String]) -> Result<()> {
     let name = &host.name;
@@ -55,6 +62,9 @@ pub fn candidate<'a>(host: &'a Host, hosts: &[Host], members: &Members, reports:
         ensure!(report.disk(disk).is_some(), "the machine does not have {disk}");
         if let Some(place) = report.use_of(disk) {
             bail!("{disk} is in use ({place})");
+        }
+        if let Some(twin) = report.twin_of(disk) {
+            bail!("{disk} is also the id of {twin}: name the disk by an id that only it has");
         }
     }
     Ok(Candidate { host, address, report })

@@ -18,7 +18,7 @@ pub struct Report {
     /// The report of nixos-facter; empty if that has failed.
     pub facter: String,
     /// The output of `packages/look.sh` for all disks.
-    look: String,
+    pub look: String,
     /// Type and key, as in known_hosts.
     pub host_key: String,
 }
@@ -69,6 +69,11 @@ impl Report {
     /// Where a disk is mounted.
     pub fn use_of(&self, path: &str) -> Option<&str> {
         self.seen(&format!("busy={path} "))
+    }
+
+    /// Another disk with the same id.
+    pub fn twin_of(&self, path: &str) -> Option<&str> {
+        self.seen(&format!("twin={path} "))
     }
 
     /// For example `8 GPUs, 504 GiB of memory`.

@@ -9,6 +9,7 @@ const DISK: &str = "/dev/disk/by-id/ata-A";
 
 const INSTALL: &str = r#"
 echo "$* | $(cat "$HATRACK_KNOWN_HOSTS") | $(cat "$KUBECONFIG" 2>/dev/null)" >>calls
+cat "$HATRACK_CONFIRMED" >"confirmed-$1"
 echo "[5/6] Erasing the disks and installing"
 [ ! -e gate ] || { read -r <gate; echo "[6/6] Waiting"; echo finished >finish; }
 [ ! -e fails ] || { printf 'error: %s was not installed\nhint: look at it\n' "$1"; exit 2; }"#;
@@ -129,6 +130,38 @@ async fn a_batch_is_installed_only_after_the_typed_answer_and_the_founder_first(
                  host-2 root@10.99.0.32 --flake . --yes-erase host-2 --wait 1 | 10.99.0.32 ssh-ed25519 AAA2 | https://10.99.0.31:6443\n";
     assert_eq!(room.desk.read("calls"), calls);
     assert!(room.desk.read(".ssh/known_hosts").ends_with("\n10.99.0.32 ssh-ed25519 AAA2\n"));
+    assert_eq!(
+        room.desk.read("confirmed-host-2"),
+        format!("memory=8100000\ndisk={DISK} 960197124096 sda1 ntfs Windows\n")
+    );
+}
+
+#[tokio::test]
+async fn a_founder_with_a_static_address_is_reached_there() {
+    let Some(room) = Room::with_hosts(2).await else { return };
+    let facts =
+        json!({"founds": true, "address": "10.99.0.7", "isStatic": true, "disks": [DISK], "macAddresses": [mac(1)]});
+    room.desk.declare("host-1", &facts);
+    let mut run = room.netboot("host-1 host-2").await;
+    for number in [1, 2] {
+        room.report(number, |_| {}).await;
+    }
+    run.says("moves to its static address 10.99.0.7").await;
+    run.says("Type \"erase 2\"").await;
+    run.types("erase 2").await;
+    run.ends(0, "ssh root@10.99.0.7 cat").await;
+    let calls = room.desk.read("calls");
+    assert!(calls.contains("| 10.99.0.31,10.99.0.7 ssh-ed25519 AAA1 |"), "{calls}");
+    assert!(calls.ends_with("| https://10.99.0.7:6443\n"), "{calls}");
+}
+
+#[tokio::test]
+async fn a_disk_whose_id_another_one_has_is_refused_before_the_question() {
+    let Some(room) = Room::with_hosts(1).await else { return };
+    let mut run = room.netboot("host-1").await;
+    room.report(1, |it| it["look"] = json!(format!("disk={DISK} 1 ext4\ntwin={DISK} /dev/sdb\n"))).await;
+    run.ends(2, &format!("{DISK} is also the id of /dev/sdb")).await;
+    assert_eq!(room.desk.read("calls"), "");
 }
 
 #[tokio::test]
