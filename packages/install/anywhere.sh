@@ -77,6 +77,7 @@ start_installer() {
   }
   use_port "$installer_port"
   outcome="nothing was erased; the machine is in the installer"
+  [ "$installer_port" = "$port" ] || say "The installer listens on port $installer_port: if you start again, add --port $installer_port"
 }
 
 erase_and_install() {
