@@ -33,10 +33,14 @@ let
 
   # NixOS and hatrack write these units of networkd from the options above.
   isGenerated = unit: builtins.match "(40|99)-.*|10-static-address" unit != null;
-  # The ports of a bond or a bridge leave DHCP to it.
-  ports = lib.concatMap (it: it.interfaces) (lib.attrValues (made.bond // made.bridge));
-  portUsesDhcp =
-    it: if it.useDHCP != null then it.useDHCP else networking.useDHCP && it.ipv4.addresses == [ ];
+  usesDhcp = lib.mapAttrs (
+    _: it: if it.useDHCP != null then it.useDHCP else networking.useDHCP && it.ipv4.addresses == [ ]
+  ) networking.interfaces;
+  # A port counts as its bond or bridge. networkd's default of DHCP is only for hardware.
+  portUsesDhcp = lib.concatMapAttrs (
+    name: it:
+    lib.genAttrs it.interfaces (_: usesDhcp.${name} or (networking.useDHCP && !networking.useNetworkd))
+  ) (made.bond // made.bridge);
 in
 {
   # Whether the other facts are the whole truth.
@@ -52,7 +56,7 @@ in
     else
       staticAddress.interface;
   dhcp = networking.useDHCP;
-  dhcpByInterface = lib.mapAttrs (_: portUsesDhcp) (removeAttrs networking.interfaces ports);
+  dhcpByInterface = usesDhcp // portUsesDhcp;
   kinds =
     lib.attrNames (lib.filterAttrs (_: interfaces: interfaces != { }) made)
     ++ lib.optional (networking.wireless.enable || networking.wireless.iwd.enable) "wlan";

@@ -881,6 +881,85 @@ let
       ) valid-arguments
     );
 
+  # Tests what a valid host configures, and what it tells `install`.
+  installed =
+    let
+      host =
+        module:
+        (cluster {
+          class = "worker";
+          inherit module;
+        }).subject.config;
+      byMac = host {
+        hatrack.staticAddress = static // {
+          interface = "A0-36-9F-12-34-57";
+          nameServers = [ "10.0.0.53" ];
+        };
+      };
+      onVlan = host {
+        imports = [
+          (self.lib.disks.zfs-mirror {
+            devices = two;
+            encrypt = true;
+          })
+        ];
+        networking.vlans.lan = {
+          id = 7;
+          interface = "eno1";
+        };
+        hatrack.staticAddress = static // {
+          interface = "lan";
+        };
+      };
+      has =
+        config: unit:
+        lib.all (line: lib.hasInfix "\n${line}\n" config.systemd.network.units."${unit}.network".text);
+      settings = [
+        "Address=10.0.0.2/24"
+        "DHCP=no"
+        "Gateway=10.0.0.254"
+      ];
+    in
+    lib.attrNames (
+      lib.filterAttrs (_: holds: !holds) {
+        "an address alone switches networkd on" = !(host { }).systemd.network.enable;
+        "the port with the MAC address does not get the static address" = has byMac "10-static-address" (
+          settings ++ [ "PermanentMACAddress=a0:36:9f:12:34:57" ]
+        );
+        "the name servers are not used" = byMac.networking.nameservers == [ "10.0.0.53" ];
+        "the VLAN does not get the static address" = has onVlan "40-lan" (settings ++ [ "Name=lan" ]);
+        "install does not learn of the VLAN" =
+          onVlan.hatrack.installation.network == {
+            known = true;
+            dhcp = true;
+            dhcpByInterface = {
+              eno1 = true;
+              lan = false;
+            };
+            declaredPort = null;
+            kinds = [ "vlan" ];
+            static = lib.singleton {
+              inherit (static) gateway prefixLength;
+              address = "10.0.0.2";
+              interface = "lan";
+              virtual = true;
+            };
+          };
+        "install expects DHCP on a port of a static bond" =
+          !(host {
+            networking.bonds.bond0.interfaces = [ "eno1" ];
+            hatrack.staticAddress = static // {
+              interface = "bond0";
+            };
+          }).hatrack.installation.network.dhcpByInterface.eno1;
+        "install does not learn the names of the LUKS devices" =
+          onVlan.hatrack.installation.labels.luks == [
+            "system-1"
+            "system-2"
+          ];
+      }
+    );
+
   # Tests the type of IP addresses.
   address = subject.options.hatrack.host.address.type;
   addresses =
@@ -908,5 +987,15 @@ let
 in
 {
   cases = map (case: case.title) flat;
-  wrong = wrong ++ sane ++ secrets ++ tokens ++ reports ++ reporters ++ entries ++ disks ++ addresses;
+  wrong =
+    wrong
+    ++ sane
+    ++ secrets
+    ++ tokens
+    ++ reports
+    ++ reporters
+    ++ entries
+    ++ disks
+    ++ addresses
+    ++ installed;
 }
