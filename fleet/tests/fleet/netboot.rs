@@ -158,7 +158,7 @@ async fn a_founder_with_a_static_address_is_reached_there() {
 #[tokio::test]
 async fn a_disk_whose_id_another_one_has_is_refused_before_the_question() {
     let Some(room) = Room::with_hosts(1).await else { return };
-    let mut run = room.netboot("host-1").await;
+    let run = room.netboot("host-1").await;
     room.report(1, |it| it["look"] = json!(format!("disk={DISK} 1 ext4\ntwin={DISK} /dev/sdb\n"))).await;
     run.ends(2, &format!("{DISK} is also the id of /dev/sdb")).await;
     assert_eq!(room.desk.read("calls"), "");
