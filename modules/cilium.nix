@@ -73,8 +73,9 @@ in
     };
 
     networking.firewall = {
-      # A strict check would drop packets of pods, which leave through another interface than that of their address.
-      checkReversePath = "loose";
+      # A strict check drops packets of pods, which leave through another interface than that of their address. A loose one drops
+      # those that Cilium marks for its proxies, such as DNS under a network policy. This wins over modules that ask for a loose one.
+      checkReversePath = lib.mkOverride 90 false;
       # Health checks between machines, and Hubble.
       allowedTCPPorts = [
         4240
@@ -83,7 +84,7 @@ in
       trustedInterfaces = [
         "cilium_host"
         "cilium_net"
-        "lxc+"
+        (if config.networking.nftables.enable then "lxc*" else "lxc+")
       ];
     };
 
