@@ -32,8 +32,6 @@ in
     ];
 
     hatrack.host.install = lib.mkDefault "sd-image";
-    # The drivers of the boards need firmware.
-    hardware.enableRedistributableFirmware = lib.mkDefault true;
     # The kernel of the boards disables the memory cgroup, and k3s does not start without it.
     boot.kernelParams = lib.mkIf config.hatrack.k3s.enable [ "cgroup_enable=memory" ];
   };

@@ -27,11 +27,6 @@ in
 
       # The image module enables all file systems, but ZFS often does not support the kernel of the board yet.
       boot.supportedFilesystems.zfs = lib.mkForce false;
-
-      # The build of the initrd fails on a module that the kernel lacks. The image module asks for the drivers of all ARM boards, and
-      # the systemd initrd for tpm-crb, which needs ACPI.
-      hardware.enableAllHardware = lib.mkForce false;
-      boot.initrd.systemd.tpm2.enable = lib.mkDefault false;
     }
 
     # nixos-hardware replaces the firmware of the image with that of the board, and adds U-Boot only on request.
@@ -45,6 +40,13 @@ in
         "nofail"
         "umask=0077"
       ];
+
+      # The build of the initrd fails on a module that the kernel of the board lacks. The image module asks for the drivers of all ARM
+      # boards, and the systemd initrd for tpm-crb, which needs ACPI.
+      hardware.enableAllHardware = lib.mkForce false;
+      boot.initrd.systemd.tpm2.enable = lib.mkDefault false;
+      # The drivers of the boards need firmware.
+      hardware.enableRedistributableFirmware = lib.mkDefault true;
     })
   ];
 }
