@@ -210,9 +210,10 @@ for name in "${names[@]}"; do
       + ($all | with_entries(select(.key as $key | $hosts[$name].names | index([$key]))))
     ' "$work/all" "$work/own" >"$work/new"
   if has_keeper "$name"; then keeper_key "$name"; fi
-  jq --slurp --exit-status '.[0] == .[1]' "$work/own" "$work/new" >/dev/null && continue
+  # A host without secrets gets its file too, for a token that `sops set` adds later.
+  if [ -f "$file" ] && jq --slurp --exit-status '.[0] == .[1]' "$work/own" "$work/new" >/dev/null; then continue; fi
   encrypt "$file" "$owners,$(cat "hosts/$name/host.pub")" json yaml <"$work/new"
-  say "wrote $file: $(jq --raw-output 'keys | join(", ")' "$work/new")"
+  say "wrote $file: $(jq --raw-output 'if . == {} then "no secrets" else keys | join(", ") end' "$work/new")"
 done
 
 for file in hosts/secrets.yaml hosts/*/host.age hosts/*/secrets.yaml; do
