@@ -29,12 +29,29 @@ let
     in
     map (file: "${member}/${file}") ([ "Cargo.toml" ] ++ paths ++ found);
 
+  # The files that a source has in `include_str!` or `include_bytes!`.
+  includedBy =
+    file:
+    map
+      (
+        found:
+        lib.removePrefix "./" (lib.path.removePrefix root (root + "/${dirOf file}/${lib.last found}"))
+      )
+      (
+        lib.filter lib.isList (
+          builtins.split "include_(str|bytes)!\\(\"([^\"]+)\"" (builtins.readFile (root + "/${file}"))
+        )
+      );
+  included = lib.concatMap includedBy (lib.filter (lib.hasSuffix ".rs") files);
+
   wanted = [
     "Cargo.lock"
     "Cargo.toml"
   ]
+  ++ included
   ++ lib.concatMap targetsOf (lib.importTOML (root + "/Cargo.toml")).workspace.members;
 in
 map (file: "${file} is missing in the sources of the packages") (
   lib.filter (file: !isThere file) wanted
 )
+++ lib.optional (!lib.elem "k8s/hats/policy.yaml" included) "included files are not found"

@@ -1,9 +1,14 @@
 //! The layouts on ZFS: made in a machine on blank disks as the others are, then with one half gone and replaced; and what writes both ESPs.
 
+use std::fs;
+
 use hatrack_machine::{Machine, text, zfs};
 
 use crate::can_run;
 use crate::disks::{ESP, LINUX, Partition, blank, bring, make_twice};
+
+const LOOK: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../packages/look.sh");
+const MANUAL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/day-2.md");
 
 const DISKS: [&str; 2] = ["system-1", "system-2"];
 
@@ -48,7 +53,7 @@ async fn a_mirror_is_made_on_blank_disks_and_again_without_loss_and_works_with_o
     ] {
         payload.file(place, text("disks/zfs-mirror", script).unwrap()).unwrap();
     }
-    payload.file("/look.sh", include_str!("../../../../packages/look.sh")).unwrap();
+    payload.file("/look.sh", fs::read_to_string(LOOK).unwrap()).unwrap();
     let mut machine = Machine::warm(payload).await.unwrap();
     run(&machine, START).await;
     for disk in DISKS {
@@ -160,7 +165,7 @@ async fn it_comes_back(machine: &Machine) {
 
 /// With the commands of the manual, on a disk that replaces the one that is gone.
 async fn it_is_replaced_as_the_manual_says(machine: &Machine) {
-    let manual = include_str!("../../../../docs/day-2.md");
+    let manual = fs::read_to_string(MANUAL).unwrap();
     let commands = manual.split_once("then replace it in the pool:\n\n").unwrap().1.split_once("\n\n").unwrap().0;
     let commands: Vec<_> = commands.lines().map(str::trim).filter(|line| !line.starts_with("nix shell ")).collect();
     assert_eq!(commands.len(), 4, "{commands:?}");
