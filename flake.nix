@@ -104,9 +104,14 @@
         cluster = pkgs.callPackage ./packages/cluster-shell.nix { };
       });
 
+      # `nix build .#tests.NAME`. `nix flake check` does not evaluate this output.
+      legacyPackages = eachPkgs (pkgs: {
+        tests = import ./tests/nix/tests.nix { inherit inputs pkgs; };
+      });
+
       checks = eachPkgs (
         pkgs:
-        import ./tests/nix {
+        import ./tests/nix/checks.nix {
           inherit inputs pkgs;
           formatting = formatting.${pkgs.stdenv.hostPlatform.system}.config.build.check self;
         }

@@ -10,21 +10,17 @@
     };
     shellcheck.enable = true;
   };
+  # NixOS and disko generate these. tests/nix/verify checks them with other rules.
+  settings.formatter.shellcheck.excludes = [ "tests/nix/texts/*" ];
+  # In addition to *.sh.
   settings.formatter.shellcheck.includes = [
     ".ci/run"
-    "packages/*.sh"
     "packages/debian/build"
     "tests/control-plane/download"
     "tests/dependencies"
     "tests/install"
     "tests/machine/zfs/cc"
-    "tests/nix/format"
-    "tests/nix/init"
-    "tests/nix/install"
-    "tests/nix/run"
-    "tests/nix/scripts"
-    "tests/nix/verify"
-    "tests/nix/write-texts"
+    "tests/nix/{clone,digest,examples,expect,format,init,install,new,repositories,repository,run,scripts,staleness,tpm,verify,write-texts}"
     "tests/promises"
     "tests/setup"
   ];

@@ -44,8 +44,9 @@ let
     };
   };
 
+  # systemd names the label of the partition first: "disk disk-system-root (system)".
   typing = disk: ''
-    machine.wait_for_console_text("enter passphrase for disk ${disk}")
+    machine.wait_for_console_text("enter passphrase for disk .*${disk}")
     machine.send_console("${passphrase}\n")
   '';
 
@@ -54,7 +55,7 @@ let
     import subprocess
 
     machine.shutdown()
-    installer = driver.machines[0]
+    installer = driver.machines_qemu[0]
 
 
     def again(name, disks, tpm=False):
@@ -81,7 +82,7 @@ let
             )
             command += [f"-chardev socket,id=tpm,path={control} -tpmdev emulator,id=tpm,chardev=tpm -device tpm-tis,tpmdev=tpm"]
         other = create_machine(start_command=" ".join(command), name=name)
-        driver.machines.append(other)
+        driver.machines_qemu.append(other)
         other.start()
         return other
 

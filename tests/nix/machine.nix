@@ -4,18 +4,9 @@ self:
 { config, options, ... }:
 let
   inherit (self.inputs.nixpkgs) lib;
-  isOurs = file: lib.hasPrefix (toString ../../modules) (toString file);
-  ours =
-    option:
-    lib.unique (
-      lib.concatMap (definition: definition.value) (
-        lib.filter (definition: isOurs definition.file) option.definitionsWithLocations
-      )
-    );
+  ours = option: lib.unique (lib.concatLists (import ./ours.nix { inherit lib; } option));
   has = name: lib.elem name (map lib.getName config.environment.systemPackages);
   inherit (config) boot hardware services;
-  isUnfreeAllowed =
-    name: (config.nixpkgs.config.allowUnfreePredicate or (_: false)) { pname = name; };
 in
 {
   firewall = {
@@ -41,12 +32,20 @@ in
       "nfs"
       "zfs"
     ];
-    sysctl = lib.getAttrs (lib.filter (key: boot.kernel.sysctl ? ${key}) [
-      "fs.inotify.max_user_instances"
-      "fs.inotify.max_user_watches"
-      "kernel.panic"
-    ]) boot.kernel.sysctl;
+    sysctl = { inherit (boot.kernel.sysctl) "kernel.panic"; };
   };
+  initrd = {
+    systemd = boot.initrd.systemd.enable;
+    panics = lib.elem "emergency.target" boot.initrd.systemd.services.panic-on-fail.wantedBy;
+    # The kernels of Raspberry Pis have none of these, and the build of their initrd would fail.
+    modules = lib.intersectLists boot.initrd.availableKernelModules [
+      "dw-hdmi"
+      "rockchipdrm"
+      "sun4i-drm"
+      "tpm-crb"
+    ];
+  };
+  dhcpcd.denied = ours options.networking.dhcpcd.denyInterfaces;
   loader = {
     systemd-boot = lib.optionalAttrs boot.loader.systemd-boot.enable {
       inherit (boot.loader.systemd-boot) configurationLimit editor;
@@ -67,12 +66,7 @@ in
     isAnotherDriverInhibited =
       config.system.switch.inhibitors.nvidia-driver == hardware.nvidia.package.version;
   };
-  unfree = lib.genAttrs [
-    "nvidia-persistenced"
-    "nvidia-settings"
-    "nvidia-x11"
-    "steam"
-  ] isUnfreeAllowed;
+  unfree = config.nixpkgs.config.allowUnfreePackages or [ ];
   firmware = {
     inherit (hardware) enableRedistributableFirmware;
     ours = map lib.getName (ours options.hardware.firmware);
@@ -107,6 +101,6 @@ in
     trim = services.zfs.trim.enable;
   };
   journal = config.environment.etc."systemd/journald.conf.d/hatrack.conf".text;
-  watchdog = config.systemd.settings.Manager;
+  watchdog = { inherit (config.systemd.settings.Manager) RebootWatchdogSec RuntimeWatchdogSec; };
   collects = { inherit (config.nix.gc) automatic dates options; };
 }

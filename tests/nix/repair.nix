@@ -49,10 +49,10 @@ let
     };
   };
 
-  configOf =
-    host: module: (self.nixosConfigurations.${host}.extendModules { modules = [ module ]; }).config;
-  server = configOf "control-1" settings;
-  writer = configOf "phones-1" connected;
+  extended = host: module: self.nixosConfigurations.${host}.extendModules { modules = [ module ]; };
+  serverHost = extended "control-1" settings;
+  server = serverHost.config;
+  writer = (extended "phones-1" connected).config;
 
   units =
     pattern: config:
@@ -67,7 +67,9 @@ inFolder "repair" (
     "ops.json" = builtins.toJSON server.hatrack.ops.settings;
     "keeper.json" = builtins.toJSON server.hatrack.ops.keeper.policy;
     "check-at-build.sh" = server.environment.etc."hatrack/ops.toml".source.buildCommand;
-    "polkit.js" = server.security.polkit.extraConfig;
+    "polkit.js" = lib.concatLines (
+      import ./ours.nix { inherit lib; } serverHost.options.security.polkit.extraConfig
+    );
     "init.json" = builtins.toJSON {
       inherit (server.hatrack.secrets.reads) names;
       inherit (server.hatrack.ops) proposedSigner;

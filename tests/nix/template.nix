@@ -1,4 +1,4 @@
-# Checks that the template has only the errors that its reader has to correct. A repository that was created from the template of the last
+# Checks that the template has only the errors that its reader has to correct. A repository that was created from the template of a
 # release must have the same errors.
 self:
 let
@@ -72,5 +72,6 @@ let
 in
 lib.concatMap faults [
   ../../template
+  ../released/a502d5b/repository
   ../released/f8244fb/repository
 ]

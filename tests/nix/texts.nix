@@ -5,6 +5,7 @@ let
   hosts = lib.mapAttrs (_: host: host.config) self.nixosConfigurations;
 
   unit = name: { "${name}" = config: config.systemd.units.${name}.text; };
+  ours = import ./ours.nix { inherit lib; };
   json = value: builtins.toJSON value;
 
   # Only our own rules: NixOS adds others to this option.
@@ -71,7 +72,8 @@ let
       "k3s.txt" = k3s;
       "mounts.json" = mounts;
       "agent.json" = config: json config.hatrack.agent.settings;
-      "polkit.js" = config: config.security.polkit.extraConfig;
+      "polkit.js" =
+        _: lib.concatLines (ours self.nixosConfigurations.gpu-1.options.security.polkit.extraConfig);
       "hat@.target" = config: config.systemd.units."hat@.target".text;
     }
     // {
@@ -238,8 +240,11 @@ let
       "check-esps.sh" = config.system.build.checkEsps.text;
       "copy-esp.sh" = config.system.build.copyEsp.text;
     }
-    // lib.optionalAttrs (config.boot.initrd.systemd.units ? "zfs-import-system.service") {
-      "zfs-import-system.service" = config.boot.initrd.systemd.units."zfs-import-system.service".text;
+    // lib.optionalAttrs config.hatrack.zfs.enable {
+      "initrd-zfs.json" = json {
+        inherit (config.boot.initrd.systemd.services.zfs-import-system) requiredBy;
+        waitsForLuks = lib.elem "cryptsetup.target" config.boot.initrd.systemd.services.zfs-import-system.after;
+      };
     }
     // lib.optionalAttrs (config.boot.initrd.luks.devices != { }) {
       "initrd-luks.json" = json (

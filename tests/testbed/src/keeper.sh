@@ -1,3 +1,4 @@
+# shellcheck shell=sh
 # Ends a control plane when its last user has gone, however it went: tests are killed, interrupted
 # and time out, and none of that may leave servers behind.
 #

@@ -1,3 +1,4 @@
+# shellcheck shell=sh
 # Runs a systemd user manager with its own bus until standard input is closed, so that a killed test leaves no process behind.
 #
 # usage: sh manager.sh FOLDER

@@ -18,6 +18,9 @@ set -efux
       declare -a additionalKeyFiles=()
       askPassword=''
       device=/dev/disk/by-partlabel/disk-data-1-volumes
+      enrollFido2=''
+      enrollRecovery=''
+      declare -a extraFido2EnrollArgs=()
       declare -a extraFormatArgs=()
       declare -a extraOpenArgs=()
       initrdUnlock=''
@@ -29,7 +32,8 @@ set -efux
       
       if ! cryptsetup status "data-1" >/dev/null 2>/dev/null; then
         
-        cryptsetup open "/dev/disk/by-partlabel/disk-data-1-volumes" "data-1" \
+      cryptsetup open "/dev/disk/by-partlabel/disk-data-1-volumes" "data-1" \
+         \
         --allow-discards \
          \
          \
@@ -37,6 +41,7 @@ set -efux
        \
        \
        \
+      
       
       fi
       
@@ -66,6 +71,9 @@ set -efux
       declare -a additionalKeyFiles=()
       askPassword=''
       device=/dev/disk/by-partlabel/disk-data-2-volumes
+      enrollFido2=''
+      enrollRecovery=''
+      declare -a extraFido2EnrollArgs=()
       declare -a extraFormatArgs=()
       declare -a extraOpenArgs=()
       initrdUnlock=''
@@ -77,7 +85,8 @@ set -efux
       
       if ! cryptsetup status "data-2" >/dev/null 2>/dev/null; then
         
-        cryptsetup open "/dev/disk/by-partlabel/disk-data-2-volumes" "data-2" \
+      cryptsetup open "/dev/disk/by-partlabel/disk-data-2-volumes" "data-2" \
+         \
         --allow-discards \
          \
          \
@@ -85,6 +94,7 @@ set -efux
        \
        \
        \
+      
       
       fi
       
@@ -117,6 +127,9 @@ set -efux
       declare -a additionalKeyFiles=()
       askPassword=''
       device=/dev/disk/by-partlabel/disk-data-1-volumes
+      enrollFido2=''
+      enrollRecovery=''
+      declare -a extraFido2EnrollArgs=()
       declare -a extraFormatArgs=()
       declare -a extraOpenArgs=()
       initrdUnlock=''
@@ -169,6 +182,9 @@ set -efux
       declare -a additionalKeyFiles=()
       askPassword=''
       device=/dev/disk/by-partlabel/disk-data-2-volumes
+      enrollFido2=''
+      enrollRecovery=''
+      declare -a extraFido2EnrollArgs=()
       declare -a extraFormatArgs=()
       declare -a extraOpenArgs=()
       initrdUnlock=''

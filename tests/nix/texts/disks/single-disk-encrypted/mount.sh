@@ -18,6 +18,9 @@ set -efux
       declare -a additionalKeyFiles=()
       askPassword=''
       device=/dev/disk/by-partlabel/disk-system-root
+      enrollFido2=''
+      enrollRecovery=''
+      declare -a extraFido2EnrollArgs=()
       declare -a extraFormatArgs=()
       declare -a extraOpenArgs=()
       initrdUnlock=1
@@ -29,7 +32,8 @@ set -efux
       
       if ! cryptsetup status "system" >/dev/null 2>/dev/null; then
         
-        cryptsetup open "/dev/disk/by-partlabel/disk-system-root" "system" \
+      cryptsetup open "/dev/disk/by-partlabel/disk-system-root" "system" \
+         \
         --allow-discards \
          \
          \
@@ -37,6 +41,7 @@ set -efux
        \
        \
        \
+      
       
       fi
       
@@ -69,6 +74,9 @@ set -efux
       declare -a additionalKeyFiles=()
       askPassword=''
       device=/dev/disk/by-partlabel/disk-system-root
+      enrollFido2=''
+      enrollRecovery=''
+      declare -a extraFido2EnrollArgs=()
       declare -a extraFormatArgs=()
       declare -a extraOpenArgs=()
       initrdUnlock=1

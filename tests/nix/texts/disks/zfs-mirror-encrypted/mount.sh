@@ -18,6 +18,9 @@ set -efux
       declare -a additionalKeyFiles=()
       askPassword=''
       device=/dev/disk/by-partlabel/disk-system-1-root
+      enrollFido2=''
+      enrollRecovery=''
+      declare -a extraFido2EnrollArgs=()
       declare -a extraFormatArgs=()
       declare -a extraOpenArgs=()
       initrdUnlock=1
@@ -29,7 +32,8 @@ set -efux
       
       if ! cryptsetup status "system-1" >/dev/null 2>/dev/null; then
         
-        cryptsetup open "/dev/disk/by-partlabel/disk-system-1-root" "system-1" \
+      cryptsetup open "/dev/disk/by-partlabel/disk-system-1-root" "system-1" \
+         \
         --allow-discards \
          \
          \
@@ -37,6 +41,7 @@ set -efux
        \
        \
        \
+      
       
       fi
       
@@ -66,6 +71,9 @@ set -efux
       declare -a additionalKeyFiles=()
       askPassword=''
       device=/dev/disk/by-partlabel/disk-system-2-root
+      enrollFido2=''
+      enrollRecovery=''
+      declare -a extraFido2EnrollArgs=()
       declare -a extraFormatArgs=()
       declare -a extraOpenArgs=()
       initrdUnlock=1
@@ -77,7 +85,8 @@ set -efux
       
       if ! cryptsetup status "system-2" >/dev/null 2>/dev/null; then
         
-        cryptsetup open "/dev/disk/by-partlabel/disk-system-2-root" "system-2" \
+      cryptsetup open "/dev/disk/by-partlabel/disk-system-2-root" "system-2" \
+         \
         --allow-discards \
          \
          \
@@ -85,6 +94,7 @@ set -efux
        \
        \
        \
+      
       
       fi
       

@@ -1,0 +1,168 @@
+# Valid hosts by system. Together with those of the example, they have each class, GPU driver, disk layout and optional feature, which
+# features.nix checks.
+self:
+let
+  inherit (self.inputs.nixpkgs) lib;
+  inherit (self.inputs.nixos-hardware.nixosModules) raspberry-pi-4 raspberry-pi-5;
+  layouts = import ./layouts.nix { inherit (self.lib) disks; };
+  # Nobody has the private keys.
+  key = end: "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIGoPkqLNchn4UV9PdSnrEL56sU9u0eugRJmD12ibYBu${end}";
+
+  common = {
+    hatrack = {
+      adb.keyFile = "/run/adb-key";
+      base.sshKeys = [ (key "a") ];
+      cluster.founder = "founder";
+      host.address = lib.mkDefault "10.0.0.2";
+      k3s.founderAddress = "10.0.0.1";
+      k3s.tokenFile = "/run/join-token";
+    };
+    networking.hostId = "7d1f93c4";
+    system.stateVersion = "26.05";
+  };
+
+  founder = {
+    hatrack.host.address = "10.0.0.1";
+    networking.hostName = lib.mkForce "founder";
+  };
+
+  network.hatrack = {
+    cilium.enable = true;
+    longhorn.enable = true;
+  };
+
+  static = interface: {
+    hatrack.staticAddress = {
+      inherit interface;
+      enable = true;
+      gateway = "10.0.0.254";
+      nameServers = [ "10.0.0.254" ];
+      prefixLength = 24;
+    };
+  };
+
+  repair.hatrack = {
+    firstaid.enable = true;
+    ops = {
+      askers.watcher.key = key "b";
+      keeper.keyFile = "/run/keeper-key";
+      keeper.publicKey = key "c";
+      ledger.enable = true;
+      nats.url = "nats://10.0.0.1:4222";
+      operations = lib.genAttrs [ "drain" "reboot" "rollback" "token" "uncordon" "usb-cycle" ] (_: {
+        enable = true;
+      });
+      signers.ada.key = key "a";
+      signers.ada.scopes = [ "restart:*" ];
+    };
+    personas.otto.command = [ "true" ];
+  };
+
+  updates.hatrack.updates = {
+    enable = true;
+    flake = "https://example.org/cluster.git";
+    signers = [ (key "a") ];
+    sshKeyFile = "/run/update-key";
+  };
+
+  # nixpkgs has neither driver nor firmware of Hailo.
+  hailo =
+    generation: version:
+    { pkgs, ... }:
+    let
+      empty =
+        name: pkgs.runCommand "${name}-${version}" { inherit version; } "mkdir -p $out/lib/firmware";
+    in
+    {
+      hatrack.hailo = {
+        inherit generation;
+        driver = _: empty "hailo-driver";
+        firmware = empty "hailo-firmware";
+      };
+    };
+
+  # NAME.CLASS = modules
+  hosts = {
+    x86_64-linux = {
+      founder.control-plane = [
+        layouts.single-disk
+        founder
+      ];
+      founder-with-everything.control-plane = [
+        layouts.zfs-mirror-encrypted
+        layouts.data-disks-encrypted
+        founder
+        network
+        (static "a0:36:9f:12:34:56")
+        repair
+        updates
+        {
+          hatrack = {
+            agent.metricsFor = [ "10.0.0.0/24" ];
+            gpu.devicePlugin.enable = true;
+            society.agents.enable = true;
+            zfs.arcMax = 4294967296;
+          };
+        }
+      ];
+      joining-server.control-plane = [ layouts.zfs-mirror ];
+      worker.worker = [
+        layouts.single-disk-encrypted
+        { hatrack.society.agents.enable = true; }
+      ];
+      worker-with-nftables.worker = [
+        layouts.single-disk
+        layouts.data-disks
+        network
+        { networking.nftables.enable = true; }
+      ];
+      nvidia-closed.gpu-worker = [
+        layouts.zfs-mirror
+        {
+          hatrack.gpu.allocator = "device-plugin";
+          hatrack.gpu.driver = "nvidia-closed";
+        }
+      ];
+      amdgpu.gpu-worker = [
+        layouts.single-disk
+        (hailo "8" "4.23.0")
+        {
+          hatrack.coral.pcie = true;
+          hatrack.gpu.driver = "amdgpu";
+        }
+      ];
+      phones.phone-orchestrator = [
+        layouts.single-disk-encrypted
+        (static "enp3s0")
+        { hatrack.usb.switchedHubs = [ "2109:2817" ]; }
+      ];
+    };
+    aarch64-linux = {
+      founder.control-plane = [
+        layouts.single-disk-encrypted
+        founder
+        { hatrack.society.agents.enable = true; }
+      ];
+      pi-4.pi-ai-hat = [ raspberry-pi-4 ];
+      pi-5-in-kubernetes.pi-ai-hat = [
+        raspberry-pi-5
+        (hailo "10h" "5.1.0")
+        {
+          hatrack.coral.pcie = true;
+          hatrack.k3s.enable = true;
+        }
+      ];
+    };
+  };
+in
+lib.mapAttrs (
+  system:
+  lib.mapAttrs (
+    name: host:
+    self.lib.mkHost {
+      inherit name system;
+      class = lib.head (lib.attrNames host);
+      modules = [ common ] ++ lib.head (lib.attrValues host);
+    }
+  )
+) hosts
