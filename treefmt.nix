@@ -16,11 +16,13 @@
   settings.formatter.shellcheck.includes = [
     ".ci/run"
     "packages/debian/build"
+    "tests/addresses"
     "tests/control-plane/download"
     "tests/dependencies"
     "tests/install"
     "tests/machine/zfs/cc"
     "tests/nix/{clone,digest,examples,expect,format,init,install,new,repositories,repository,run,scripts,staleness,tpm,verify,write-texts}"
+    "tests/nix/installation/*"
     "tests/promises"
     "tests/setup"
   ];
