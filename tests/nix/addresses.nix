@@ -89,11 +89,19 @@ let
       image:
       image.name == "hatrack-image-${baseNameOf image.outPath}"
       && agents.worker.systemd.tmpfiles.settings."10-k3s"
-      ? "/var/lib/rancher/k3s/agent/images/${image.name}"
+        ? "/var/lib/rancher/k3s/agent/images/${image.name}"
       && lib.elem "r /var/lib/rancher/k3s/agent/images/hatrack-image-*" agents.worker.systemd.tmpfiles.rules
     ) agents.worker.services.k3s.images;
     "the controller and the images can be left out" =
       imported own.server ++ imported own.worker == [ ] && !applies own.server;
+    "a controller without its image is refused" =
+      lib.any (a: !a.assertion && lib.hasPrefix "hatrack.society.agents.images is off" a.message)
+        (cluster {
+          society.agents = {
+            enable = true;
+            images = false;
+          };
+        }).server.assertions;
     "with Argo CD, the nodes only import the images" =
       imported argocd.worker == both && !applies argocd.server;
   };
