@@ -89,7 +89,7 @@ let
       image:
       image.name == "hatrack-image-${baseNameOf image.outPath}"
       && agents.worker.systemd.tmpfiles.settings."10-k3s"
-        ? "/var/lib/rancher/k3s/agent/images/${image.name}"
+      ? "/var/lib/rancher/k3s/agent/images/${image.name}"
       && lib.elem "r /var/lib/rancher/k3s/agent/images/hatrack-image-*" agents.worker.systemd.tmpfiles.rules
     ) agents.worker.services.k3s.images;
     "the controller and the images can be left out" =

@@ -32,12 +32,14 @@ let
       )
     );
 
-  # `hatrack.a.b` at the start of a piece of code. Functions and inputs of the flake are not options.
+  # `hatrack.a.b` at the start of a piece of code. With a slash, it names a format of JSON.
   namedIn =
     page:
-    lib.concatLists (
-      lib.filter lib.isList (
-        builtins.split "`hatrack\\.([a-zA-Z0-9.]*[a-zA-Z0-9])" (builtins.readFile page)
+    lib.filter (name: !lib.hasInfix "/" name) (
+      lib.concatLists (
+        lib.filter lib.isList (
+          builtins.split "`hatrack\\.([-a-zA-Z0-9./]*[a-zA-Z0-9])" (builtins.readFile page)
+        )
       )
     );
   exists =
@@ -45,6 +47,7 @@ let
     path == [ ]
     || lib.isOption below
     || below ? ${lib.head path} && exists (lib.tail path) below.${lib.head path};
+  # Outputs of the flake count too.
   unknown =
     page:
     map (name: "${baseNameOf page} names hatrack.${name}, which is not an option") (

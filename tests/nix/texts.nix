@@ -303,6 +303,8 @@ let
     "society/policy.sh" =
       alone.config.systemd.services.hatrack-first-hats.environment.POLICY.buildCommand;
     "society/hatrack-first-hats.service" = alone.config.systemd.units."hatrack-first-hats.service".text;
+    "society/hatrack-workloads.service" =
+      withAgents.config.systemd.units."hatrack-workloads.service".text;
     "society/tmpfiles.conf" = lib.concatLines (
       lib.filter (lib.hasInfix "/k3s/server/manifests/hatrack-") alone.config.systemd.tmpfiles.rules
     );
