@@ -81,6 +81,7 @@ hosts
     hatrack-init
     hatrack-install
     hatrack-keeper
+    hatrack-new
     hatrack-operator
     ;
   nodes = inputs.self.packages.${system}.nodes;
