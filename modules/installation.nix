@@ -53,6 +53,7 @@ in
         partition = lib.catAttrs "label" (lib.concatMap partitionsOf contents);
         pool = lib.attrNames devices.zpool;
         volumeGroup = lib.attrNames devices.lvm_vg;
+        arrayName = lib.catAttrs "name" (lib.attrValues devices.mdadm);
         luks = lib.catAttrs "name" luks;
       };
       encrypted = luks != [ ];

@@ -14,6 +14,7 @@
   nix,
   nixos-anywhere,
   openssh,
+  procps,
   runCommand,
   shellcheck,
   sops,
@@ -52,6 +53,7 @@ runCommand "hatrack-install"
           jq
           nix
           nixos-anywhere
+          procps
           sops
         ]
       } \

@@ -70,6 +70,7 @@ holds() {
     $3 == "crypt" { found("luks", $2) }
     $4 == "zfs_member" { found("pool", $5) }
     $4 ~ /_raid_member$/ { found("array", $6 != "" ? $6 : $4) }
+    $4 == "linux_raid_member" { sub(/^[^:]*:/, "", $5); found("arrayName", $5) }
     $4 == "btrfs" { found("btrfs", $6) }
     $4 == "LVM2_member" { found("volumeGroup", "?") }' |
     while read -r kind label part; do
@@ -149,7 +150,8 @@ kind_of() {
   esac
 }
 
-# Prints both ends of this connection, the interfaces with their signal (1, 0 or unknown), their addresses, and the default gateways.
+# Prints both ends of this connection, the interfaces with their signal (1, 0 or unknown), their addresses with the length of the prefix
+# (none if the address has a peer), and the default gateways.
 network() {
   echo "connection=${SSH_CONNECTION-}"
   for port in "$sysfs"/class/net/*; do
@@ -160,7 +162,7 @@ network() {
     echo "link=${port##*/} $(kind_of "$port") ${mac:--} $(cat "$port/carrier" 2>/dev/null || echo unknown)"
   done
   ip -o link 2>/dev/null | awk '{ sub(/[@:].*/, "", $2); for (i = 3; i < NF; i++) if ($i == "altname") { sub(/\\$/, "", $(i + 1)); print "altname=" $2, $(i + 1) } }'
-  ip -o addr 2>/dev/null | awk '$3 ~ /^inet/ { sub(/\/.*/, "", $4); print "address=" $2, $4, (/ dynamic / ? "dynamic" : "static") }'
+  ip -o addr 2>/dev/null | awk '$3 ~ /^inet/ { split($4, cidr, "/"); print "address=" $2, cidr[1], (/ dynamic / ? "dynamic" : "static"), cidr[2] }'
   for family in -4 -6; do
     ip $family route 2>/dev/null | awk '$1 == "default" {
       via = ""

@@ -25,7 +25,7 @@ anywhere() {
 limit_waits() {
   # It takes a moment to start.
   local waits_for=login deadline=$((SECONDS + timeout_seconds + 60)) line status
-  while [ -z "$waits_for" ] || [ $SECONDS -le $deadline ]; do
+  while [ -z "$waits_for" ] || [ $SECONDS -le $deadline ] || is_copying; do
     status=0
     read -r -t $((deadline > SECONDS ? deadline - SECONDS + 1 : 1)) line || status=$?
     [ $status != 1 ] || return 0
@@ -40,8 +40,21 @@ limit_waits() {
     deadline=$((SECONDS + timeout_seconds))
   done
   echo "$waits_for" >"$work/overdue"
-  kill "$(<"$work/anywhere.pid")"
+  end_tree "$(<"$work/anywhere.pid")"
   cat >/dev/null
+}
+
+# nixos-anywhere does not announce that it copies the script of disko.
+is_copying() { pgrep --parent "$(<"$work/anywhere.pid")" --full '(^|/)nix copy ' >/dev/null; }
+
+# end_tree PID: ends a process and its descendants, which share their process group with this script. It is stopped first, so that it
+# starts no more of them.
+end_tree() {
+  local child
+  kill -STOP "$1" 2>/dev/null || return 0
+  for child in $(pgrep --parent "$1"); do end_tree "$child"; done
+  kill -TERM "$1" 2>/dev/null || true
+  kill -CONT "$1" 2>/dev/null || true
 }
 
 # Fails if nixos-anywhere was ended because of a wait.
@@ -54,7 +67,7 @@ explain_overdue() {
     ;;
   download)
     fail "the installer was not loaded on $target $limit" \
-      "the machine has no Internet or a slow line: bring the installer with --kexec FILE, or raise --timeout; nothing was erased"
+      "the machine has no Internet or a slow line: bring the installer with --kexec FILE, or raise --timeout. Nothing was erased, but the machine may still restart into the installer if the download goes on there"
     ;;
   installer)
     fail "the installer did not answer at $installed, port $installer_port, $limit" \
@@ -77,7 +90,12 @@ start_installer() {
   }
   use_port "$installer_port"
   outcome="nothing was erased; the machine is in the installer"
-  [ "$installer_port" = "$port" ] || say "The installer listens on port $installer_port: if you start again, add --port $installer_port"
+  [ "$installer_port" != "$port" ] || return 0
+  # Another run finds the host key only under the configured port, or under none.
+  local login=''
+  [ "$port" = "$configured_port" ] || [ "$(known_as)" != "[$network_name]:$port" ] ||
+    login=", after logging in once with \`$(as_typed "$installed")\`. The host key is that of port $port"
+  say "The installer listens on port $installer_port: if you start again, add --port $installer_port$login"
 }
 
 erase_and_install() {

@@ -75,15 +75,23 @@ judge_label() {
   partition) problems+=("$has the partition label $label $taken give the partition another label with \`sfdisk --part-label $device ${part##*[!0-9]} old\`") ;;
   pool) problems+=("$has the ZFS pool $label $taken rename the pool with \`zpool import -f -N $label old && zpool export old\`") ;;
   volumeGroup) problems+=("$has the volume group $label $taken rename the group with \`vgrename $label old\`") ;;
+  arrayName) problems+=("$has the RAID array $label $taken unmount the array and rename it with \`mdadm --stop --scan; mdadm --assemble /dev/md/old-$label --update=name --name=old-$label $(array_members)\`") ;;
   # A restart closes it.
   luks) ! is_last_system || problems+=("$has the LUKS name $label $taken close it with \`cryptsetup close $label\`") ;;
   esac
 }
 
+# Prints all members of the RAID array that $part belongs to.
+array_members() {
+  seen_value holds | awk -v part="$part" '
+    $2 == "array" { array[$4] = $3 }
+    END { for (member in array) if (array[member] == array[part]) print member }' | sort | paste -s -d ' '
+}
+
 # Prints a part of the host's disks that belongs to $kind $label. A volume group whose name is unknown, `?`, may be any; the installer
 # can tell.
 own_member() {
-  case $kind in partition | luks) return ;; esac
+  case $kind in partition | luks | arrayName) return ;; esac
   local doubts=0
   ! is_last_system || doubts=1
   seen_value holds | OWN=$own KIND=$kind LABEL=$label awk -v doubts=$doubts '

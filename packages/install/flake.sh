@@ -32,7 +32,8 @@ read_facts() {
   facts=$(jq --raw-output '
     .labels |= (. // {} | to_entries | map("\(.key) \(.value[])"))
     | .network.dhcpByInterface |= (. // {} | to_entries | map("\(.key) \(.value)"))
-    | .network.static |= (. // [] | map("\(.interface) \(.address) \(.prefixLength) \(.gateway // "-") \(.virtual)"))
+    | .network.static |= (. // [] | map("\(.interface) \(.address) \(.prefixLength) \(.gateway // "-")"))
+    | .network.virtual |= (. // {} | to_entries | map([.key, .value.kind] + .value.ports | join(" ")))
     | .sshPorts //= [22]
     | paths(scalars) as $path | "\($path | map(strings) | join("."))=\(getpath($path))"' <<<"$facts")
   mapfile -t disks < <(fact disks)

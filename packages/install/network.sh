@@ -13,7 +13,7 @@ find_way() {
     [ "$arrival_port" != "${ssh_options[1]}" ] || [ -n "$(ssh_setting proxyjump)$(ssh_setting proxycommand)" ] || link_kind=direct
     return
   fi
-  while read -r candidate address how; do
+  while read -r candidate address how _; do
     if [ -n "$arrival" ] && [[ $arrival != *%* || ${arrival#*%} = "$candidate" ]] && same_address "$address" "$arrival"; then
       link=$candidate origin=$how
     fi
@@ -105,13 +105,12 @@ judge_way_to_system() {
     return
   elif [ -z "$(fact network.known)" ] || [ -z "$link_kind" ]; then
     warn_once "cannot tell whether $name will be reachable: make sure that it configures the interface by which ssh has arrived"
-  elif [ "$link_kind" != cable ]; then
-    has_fact network.kinds "$link_kind" ||
-      unreachable "ssh has arrived by $(way), which $name does not configure: connect to the address of a plain Ethernet port, or configure it in the host (networking.wireless, vlans, bonds or bridges)"
+  elif [ "$link_kind" != cable ] && ! has_fact network.kinds "$link_kind"; then
+    unreachable "ssh has arrived by $(way), which $name does not configure: connect to the address of a plain Ethernet port, or configure it in the host (networking.wireless, vlans, bonds or bridges)"
   elif [ -z "$origin" ]; then
     warn_once "cannot tell whether the address of $link is from DHCP, because \`ip\` is missing there"
   else
-    judge_cable
+    judge_addresses
   fi
 }
 
@@ -135,61 +134,4 @@ judge_declared_link() {
   elif [[ $(of_link "$found") = *' 0' ]]; then
     unreachable "$found, the port of the static address of $name, has no signal: plug it in, or correct hatrack.staticAddress.interface"
   fi
-}
-
-judge_cable() {
-  local interface address length gateway virtual others=()
-  while read -r interface address length gateway virtual; do
-    same_family "$address" "$arrival" || continue
-    if [ "$(find_link "$interface")" = "$link" ]; then
-      others+=("$address/$length")
-    elif [ "$virtual" = false ]; then
-      continue
-    fi
-    in_network "$arrival" "$address" "$length" || continue
-    same_address "$address" "$arrival" || new_address=$address moves=yes
-    judge_gateway
-    return
-  done < <(fact network.static)
-
-  if has_own_choice; then
-    unreachable "ssh has arrived at $arrival, but $name will choose another IPv6 address: connect to an IPv4 address, or declare this one with hatrack.staticAddress"
-  elif is_ipv6 "$arrival" && follows_from_mac "$arrival" "$link_mac" && { [ "$origin" = dynamic ] || is_link_local "$arrival"; }; then
-    return
-  elif [ ${#others[@]} -gt 0 ]; then
-    unreachable "ssh has arrived at $arrival on $link, but $name gives this port ${others[*]}, which is another network: correct hatrack.host.address or the prefix length"
-  elif [ "$origin" = static ]; then
-    unreachable "its address $arrival on $link is static, but $name does not configure it, and the network may have no DHCP: declare it with hatrack.host.address and hatrack.staticAddress (interface = \"$link_mac\")"
-  elif ! asks_dhcp; then
-    unreachable "its address $arrival on $link is from DHCP, but $name does not use DHCP there: set networking.useDHCP, or declare the address with hatrack.staticAddress"
-  elif [ -n "$new_address" ] && [[ $(fact network.static) != *" $new_address "* ]]; then
-    warn_once "it has $arrival from DHCP, but the address of $name is $new_address: reserve that for $link_mac in the DHCP server, or declare it with hatrack.staticAddress"
-  fi
-}
-
-# A client in another network is answered through the gateway, which must be one that works now.
-judge_gateway() {
-  if in_network "$client" "$address" "$length"; then return; fi
-  local current known=()
-  while read -r current; do
-    same_family "$current" "$address" || continue
-    if [ "$gateway" != - ] && same_address "$current" "$gateway"; then return; fi
-    known+=("$current")
-  done < <(seen_value gateway | awk -v link="$link" '$1 == link { print $2 }')
-  if [ "$gateway" = - ]; then
-    unreachable "ssh has come from $client, outside $address/$length, but $name has no gateway: set hatrack.staticAddress.gateway${known[0]:+ to ${known[0]}}"
-  elif [ ${#known[@]} -gt 0 ]; then
-    unreachable "ssh has come from $client through the gateway ${known[0]}, but that of $name is $gateway: correct hatrack.staticAddress.gateway"
-  fi
-}
-
-asks_dhcp() {
-  local interface uses
-  while read -r interface uses; do
-    if [ "$(find_link "$interface")" = "$link" ]; then
-      [ "$uses" = true ]
-      return
-    fi
-  done < <(fact network.dhcpByInterface)
-  [ "$(fact network.dhcp)" = true ]
 }

@@ -19,7 +19,7 @@ prepare_ssh() {
   ssh_options=(-p "$port") redirect=()
   [ -z "$identity" ] || ssh_options+=(-i "$identity" -o IdentitiesOnly=yes)
   mkdir "$work/bin"
-  wrap_ssh
+  if [ "$port" != "$configured_port" ] && [ "$(known_as)" = "[$network_name]:$configured_port" ]; then keep_host_key; else wrap_ssh; fi
   PATH=$work/bin:$PATH
 }
 
@@ -43,15 +43,18 @@ wrap_ssh() {
 # The host key stays the same when the port or the address changes.
 keep_host_key() { wrap_ssh -o "HostKeyAlias=$(known_as)"; }
 
-# Prints the name under which known_hosts has the key of the target. Like ssh, it falls back to the name without a port.
+# Prints the name under which known_hosts has the key of the target. Like ssh, it falls back to the name without a port. The configured
+# port comes last: an installer that an earlier run has started has the key of that.
 known_as() {
   ssh_setting hostkeyalias | grep . && return
-  local file
-  for file in $known_hosts $(ssh_setting globalknownhostsfile); do
-    if ssh-keygen -F "[$network_name]:$port" -f "$file" >/dev/null 2>&1; then
-      echo "[$network_name]:$port"
-      return
-    fi
+  local known file
+  for known in "[$network_name]:$port" "$network_name" "[$network_name]:$configured_port"; do
+    for file in $known_hosts $(ssh_setting globalknownhostsfile); do
+      if ssh-keygen -F "$known" -f "$file" >/dev/null 2>&1; then
+        echo "$known"
+        return
+      fi
+    done
   done
   echo "$network_name"
 }

@@ -942,7 +942,10 @@ let
               inherit (static) gateway prefixLength;
               address = "10.0.0.2";
               interface = "lan";
-              virtual = true;
+            };
+            virtual.lan = {
+              kind = "vlan";
+              ports = [ ];
             };
           };
         "install expects DHCP on a port of a static bond" =
@@ -952,6 +955,22 @@ let
               interface = "bond0";
             };
           }).hatrack.installation.network.dhcpByInterface.eno1;
+        "install does not follow a port through its bond to its bridge" =
+          let
+            inherit
+              ((host {
+                networking.bonds.bond0.interfaces = [ "eno1" ];
+                networking.bridges.br0.interfaces = [ "bond0" ];
+                networking.interfaces.br0.useDHCP = false;
+              }).hatrack.installation
+              )
+              network
+              ;
+          in
+          lib.elem "eno1" network.virtual.br0.ports && !network.dhcpByInterface.eno1;
+        "install does not learn the names of the RAID arrays" =
+          (host { disko.devices.mdadm.data.type = "mdadm"; }).hatrack.installation.labels.arrayName
+          == [ "data" ];
         "install does not learn the names of the LUKS devices" =
           onVlan.hatrack.installation.labels.luks == [
             "system-1"
