@@ -74,10 +74,15 @@ let
       };
     };
 
-  refusals =
+  failing = assertions: lib.catAttrs "message" (lib.filter (it: !it.assertion) assertions);
+  refusals = case: failing (cluster case).subject.config.assertions;
+  # Without the assertions of NixOS, which take most of the time, and warn of a missing system.stateVersion.
+  ownRefusals =
     case:
-    map (assertion: assertion.message) (
-      lib.filter (assertion: !assertion.assertion) (cluster case).subject.config.assertions
+    lib.concatMap (definition: failing definition.value) (
+      lib.filter (
+        definition: !lib.hasPrefix (toString self.inputs.nixpkgs) (toString definition.file)
+      ) (cluster case).subject.options.assertions.definitionsWithLocations
     );
 
   # The attributes of a package that the assertions read.
@@ -548,7 +553,7 @@ let
   wrong = lib.concatMap (
     case:
     let
-      messages = refusals case;
+      messages = if case.alone then refusals case else ownRefusals case;
     in
     lib.optional (
       !lib.any (lib.hasInfix case.words) messages || (case.alone && lib.length messages != 1)
