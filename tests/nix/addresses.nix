@@ -58,6 +58,7 @@ let
     society.agents.enable = true;
     argocd.enable = true;
   };
+  links = agents.worker.systemd.tmpfiles.settings."10-k3s";
 
   promises = {
     "a repository of the releases gets one warning, about its input" =
@@ -88,8 +89,7 @@ let
     "the link of an image has its hash, and tmpfiles removes it" = lib.all (
       image:
       image.name == "hatrack-image-${baseNameOf image.outPath}"
-      && agents.worker.systemd.tmpfiles.settings."10-k3s"
-      ? "/var/lib/rancher/k3s/agent/images/${image.name}"
+      && links ? "/var/lib/rancher/k3s/agent/images/${image.name}"
       && lib.elem "r /var/lib/rancher/k3s/agent/images/hatrack-image-*" agents.worker.systemd.tmpfiles.rules
     ) agents.worker.services.k3s.images;
     "the controller and the images can be left out" =
