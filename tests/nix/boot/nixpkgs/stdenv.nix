@@ -3,8 +3,11 @@
 # packages (stand-ins.nix).
 #
 # `programs` is a folder with compiled programs, which have the names of their packages.
-{ nixpkgs, programs }:
-{ pkgs }:
+{
+  nixpkgs,
+  pkgs,
+  programs,
+}:
 let
   inherit (pkgs) lib config;
   standIns = import ./stand-ins.nix;
@@ -80,7 +83,11 @@ let
     }
     // (
       if compiled ? ${name} then
-        { program = programs + "/${name}"; }
+        {
+          program = "${programs}/${name}";
+          # Further names of a program that acts by the name under which it is called.
+          aliases = package.binaries or [ ];
+        }
       else
         { debian = standIns.${name} or [ "no-line-for=${name}" ]; }
     );
@@ -89,8 +96,7 @@ let
   mkDerivation =
     stdenv:
     let
-      inherit
-        (import (nixpkgs + "/pkgs/stdenv/generic/make-derivation.nix") { inherit lib config; } stdenv)
+      inherit (import "${nixpkgs}/pkgs/stdenv/generic/make-derivation.nix" lib config stdenv)
         mkDerivation
         ;
       make =
@@ -127,8 +133,8 @@ let
     in
     package: make (if lib.isFunction package then package else _: package);
 
-  environment = import (nixpkgs + "/pkgs/stdenv/generic") {
-    inherit cc config;
+  environment = import "${nixpkgs}/pkgs/stdenv/generic" { defaultConfig = config; } {
+    inherit cc;
     buildPlatform = platform;
     hostPlatform = platform;
     targetPlatform = platform;

@@ -1,81 +1,21 @@
 # What a host is told beside its own configuration, so that it can be built and started with stand-ins. Each line is something that
 # this harness does not test.
-{ nixpkgs, programs }:
 {
   config,
   lib,
   pkgs,
-  utils,
   ...
 }:
 {
-  imports = [ ./stubs.nix ];
+  imports = [
+    ./initrd.nix
+    ./stubs.nix
+  ];
 
   # The machine keeps no copy of nixpkgs.
   nixpkgs.flake.source = lib.mkForce null;
-  nixpkgs.config.replaceStdenv = import ./stdenv.nix { inherit nixpkgs programs; };
-  nixpkgs.overlays = [
-    (final: _: {
-      # Another set of packages, for C programs that need no loader.
-      pkgsStatic = final;
-      # Of the sources of the C library one file is read: names of variables that its loader ignores in programs with more rights.
-      srcOnly =
-        _:
-        final.stdenv.mkDerivation {
-          name = "glibc-source";
-          dontUnpack = true;
-          buildPhase = ''
-            mkdir -p sysdeps/generic
-            echo '#define UNSECURE_ENVVARS "LD_LIBRARY_PATH\0" "LD_PRELOAD\0"' >sysdeps/generic/unsecvars.h
-          '';
-        };
-      shellcheck-minimal = final.stdenv.standIn "ShellCheck" // {
-        compiler = final.emptyFile;
-        meta.mainProgram = "shellcheck";
-      };
-      remarshal = final.symlinkJoin {
-        name = "remarshal";
-        paths =
-          lib.mapAttrsToList
-            (
-              name: write:
-              final.writeTextFile {
-                inherit name;
-                destination = "/bin/${name}";
-                executable = true;
-                text = ''
-                  #!/usr/bin/python3
-                  import json, sys, tomli_w, yaml
-                  data = json.load(open(sys.argv[1]))
-                  with open(sys.argv[2], "wb") as output:
-                      ${write}
-                '';
-              }
-            )
-            {
-              json2toml = "tomli_w.dump(data, output)";
-              json2yaml = "yaml.safe_dump(data, output, encoding='utf-8')";
-            };
-      };
-      # With the control plane of the tests in place of its own.
-      k3s = final.writeShellScriptBin "k3s" ''
-        export PATH=${
-          lib.makeBinPath [
-            (final.stdenv.standIn "control-plane")
-            final.kubectl
-          ]
-        }:/usr/bin:/usr/sbin
-        OBJECTS=${./k3s.yaml}
-        ${builtins.readFile ./k3s}'';
-      mypy = final.writeShellScriptBin "mypy" "";
-      nvidia-container-toolkit = final.emptyDirectory;
-      kmod-blacklist-ubuntu = final.writeTextDir "modprobe.conf" "";
-      kmod-debian-aliases = final.emptyFile;
-    })
-  ];
 
   boot = {
-    loader.grub.enable = false;
     # Those of ZFS lie among the kernel's own, and NVIDIA's are missing.
     extraModulePackages = lib.mkForce [ ];
     kernelParams = [
@@ -83,20 +23,23 @@
       "mitigations=off"
       # Emulated, the kernel's tests of its own ciphers take from ten seconds to minutes, and udev waits for them.
       "cryptomgr.notests"
+      # The emulator translates a library again for each address that it is loaded at.
+      "norandmaps"
+      # Hardening and accounting that no case looks at.
+      "init_on_alloc=0"
+      "hardened_usercopy=off"
+      "rodata=off"
+      "cgroup.memory=nokmem"
+      "audit=0"
+      "apparmor=0"
       # A start that is slow because the machine below is busy is no failure.
       "systemd.default_device_timeout_sec=900"
       "systemd.default_timeout_start_sec=900"
       "systemd.show_status=error"
       "systemd.journald.forward_to_console=1"
+      "systemd.journald.max_level_console=notice"
     ];
   };
-  system.build.initialRamdisk = lib.mkForce (
-    import ./first-stage.nix {
-      inherit pkgs;
-      fileSystems = lib.filter utils.fsNeededForBoot config.system.build.fileSystems;
-      hostId = config.environment.etc.hostid.source or null;
-    }
-  );
 
   hardware.firmware = lib.mkForce [ ];
 
@@ -135,20 +78,46 @@
       "dbus-org.freedesktop.portable1.service"
       "dbus-org.freedesktop.timesync1.service"
       "machines.target"
+      "systemd-ask-password.socket"
+      "systemd-ask-password@.service"
+      "systemd-bless-boot.service"
       "systemd-boot-random-seed.service"
       "systemd-bootctl.socket"
       "systemd-bootctl@.service"
+      "systemd-factory-reset-reboot.service"
+      "systemd-factory-reset-request.service"
+      "systemd-factory-reset.socket"
+      "systemd-factory-reset@.service"
       "systemd-importd.service"
+      "systemd-importd.socket"
+      "systemd-journalctl.socket"
+      "systemd-journalctl@.service"
       "systemd-machined.service"
+      "systemd-machined.socket"
+      "systemd-mute-console.socket"
+      "systemd-mute-console@.service"
       "systemd-nspawn@.service"
       "systemd-portabled.service"
+      "systemd-repart.socket"
+      "systemd-repart@.service"
+      "systemd-tpm2-clear.service"
+      "systemd-udevd-varlink.socket"
       "systemd-update-utmp.service"
       "systemd-vconsole-setup.service"
     ];
+    # Debian's polkit has a setuid helper in its place.
+    sockets.polkit-agent-helper.enable = false;
+    # Debian's dhcpcd drops its privileges by itself.
+    services.dhcpcd.serviceConfig = {
+      AmbientCapabilities = [ "CAP_SETGID CAP_SETUID CAP_SYS_CHROOT" ];
+      CapabilityBoundingSet = [ "CAP_SETGID CAP_SETUID CAP_SYS_CHROOT" ];
+      SystemCallFilter = lib.mkForce [ ];
+    };
     # sshd of Debian needs it.
     tmpfiles.rules = [ "d /run/sshd 0755 root root" ];
   };
   fonts.fontconfig.enable = false;
+  security.pam.services.login.lastlog.enable = lib.mkForce false;
   console.enable = false;
   xdg = {
     autostart.enable = false;

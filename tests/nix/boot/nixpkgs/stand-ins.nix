@@ -3,6 +3,7 @@
 # Every package whose sources are downloaded needs an entry. A missing entry is an error that names the package.
 {
   acl = [ "acl" ];
+  age = [ "age" ];
   android-tools = [ "adb" ];
   attr = [ "attr" ];
   audit = [ "auditd" ];
@@ -25,6 +26,7 @@
   cpio = [ "cpio" ];
   cryptsetup = [ "cryptsetup-bin" ];
   curl = [ "curl" ];
+  dash = [ "dash" ];
   dbus = [
     "dbus"
     "dbus-bin"
@@ -33,6 +35,7 @@
     "dbus-system-bus-common"
     "libexec/dbus-daemon-launch-helper=/usr/lib/dbus-1.0/dbus-daemon-launch-helper"
   ];
+  dbus-broker = [ "dbus-broker" ];
   dhcpcd = [ "dhcpcd-base" ];
   diffutils = [ "diffutils" ];
   dosfstools = [ "dosfstools" ];
@@ -41,6 +44,8 @@
   findutils = [ "findutils" ];
   fuse = [ "fuse3" ];
   gawk = [ "gawk" ];
+  git = [ "git" ];
+  git-minimal = [ "git" ];
   glibc = [
     "libc-bin"
     "libc6"
@@ -53,6 +58,7 @@
   gnutar = [ "tar" ];
   gptfdisk = [ "gdisk" ];
   gzip = [ "gzip" ];
+  hostname-debian = [ "hostname" ];
   iana-etc = [
     "etc/protocols=/etc/protocols"
     "etc/services=/etc/services"
@@ -69,6 +75,7 @@
   less = [ "less" ];
   libarchive = [ "libarchive-tools" ];
   libcap = [ "libcap2-bin" ];
+  libfido2 = [ "libfido2-1" ];
   libressl = [ "netcat-openbsd" ];
   libxml2 = [ "libxml2-utils" ];
   libxslt = [ "xsltproc" ];
@@ -76,6 +83,7 @@
     "bzImage=/usr/lib/modules/*/vmlinuz"
     "lib/modules=/usr/lib/modules"
   ];
+  linux-config = [ "=/usr/src/linux-headers-*-amd64/.config" ];
   linux-headers = [ "linux-libc-dev" ];
   linux-pam = [
     "libpam-modules"
@@ -103,6 +111,7 @@
     "nix-bin"
     "nix-setup-systemd"
   ];
+  nixos-rebuild-ng = [ ];
   nss-cacert = [ "etc/ssl/certs/ca-bundle.crt=/etc/ssl/certs/ca-certificates.crt" ];
   nvidia-persistenced = [ ];
   nvidia-x11 = [ ];
@@ -136,22 +145,30 @@
     "uidmap"
     "bin/su=/usr/bin/su"
   ];
-  ShellCheck = [ "shellcheck" ];
+  shellcheck = [ "shellcheck" ];
+  sshpass = [ "sshpass" ];
   sudo = [ "sudo" ];
   systemd = [
     "libnss-systemd"
     "libpam-systemd"
+    "linux-sysctl-defaults"
     "systemd"
     "systemd-boot-efi"
     "systemd-boot-tools"
     "systemd-cryptsetup"
     "systemd-timesyncd"
     "udev"
+    "bin/bootctl=${./bootctl}"
     "example/tmpfiles.d/portables.conf=/dev/null"
     "example/tmpfiles.d/systemd-nspawn.conf=/dev/null"
   ];
   systemd-minimal = [ "udev" ];
   time = [ "time" ];
+  tpm2-tss = [
+    "libtss2-esys-3.0.2-0t64"
+    "libtss2-rc0t64"
+    "libtss2-tcti-device0t64"
+  ];
   tzdata = [ "tzdata" ];
   uhubctl = [ "uhubctl" ];
   usbutils = [ "usbutils" ];

@@ -4,25 +4,39 @@ let
   # Debian's /usr belongs to the machine and not to what is installed on it, so that nobody mounts it there.
   install = pkgs.writeShellScriptBin "nixos-install" ''
     set -e
-    cd /mnt
-    mkdir -p etc lib64 usr
-    ln -sfn usr/lib lib
-    ln -sfn /usr/lib/x86_64-linux-gnu/ld-linux-x86-64.so.2 lib64/
-    ln -sfn /usr/alternatives etc/alternatives
-    mountpoint --quiet usr || mount --bind /usr usr
+    sh ${./link-usr} /mnt
+    mountpoint --quiet /mnt/usr || mount --bind /usr /mnt/usr
     exec ${config.system.build.nixos-install}/bin/nixos-install "$@"
+  '';
+
+  # nixos-facter needs a fork of hwinfo. This prints those parts of its report from which NixOS selects drivers for QEMU.
+  facter = pkgs.writeShellScriptBin "nixos-facter" ''
+    ls -d /dev/disk/by-id/* | ${pkgs.jq}/bin/jq --raw-input --null-input '{
+      version: 1,
+      system: "x86_64-linux",
+      virtualisation: "qemu",
+      hardware: { cpu: [{ vendor_name: "AuthenticAMD" }], disk: [inputs | { unix_device_names: [.], driver_modules: ["virtio_blk"] }] }
+    }'
   '';
 in
 {
   networking.hostName = "installer";
   system.nixos.variant_id = "installer";
+  system.stateVersion = "26.05";
+  fileSystems."/" = {
+    label = "nixos";
+    fsType = "ext4";
+  };
+  boot.loader.grub.enable = false;
   services.openssh.enable = true;
   environment.systemPackages = [
+    facter
     install
     pkgs.cpio
     (pkgs.writeShellScriptBin "reboot" "exec systemctl reboot")
   ];
   boot.supportedFilesystems = [ "zfs" ];
+  boot.zfs.forceImportRoot = false;
   # Not that of any host.
   networking.hostId = "00000001";
 
@@ -31,13 +45,7 @@ in
   networking = {
     firewall.enable = false;
     resolvconf.enable = false;
-    useDHCP = false;
-    interfaces.eth0.ipv4.addresses = pkgs.lib.singleton {
-      address = "10.0.2.15";
-      prefixLength = 24;
-    };
   };
-  systemd.targets.network.wantedBy = [ "multi-user.target" ];
   security.pam.services.sshd.startSession = pkgs.lib.mkForce false;
   services.logrotate.enable = false;
   services.timesyncd.enable = false;
