@@ -54,7 +54,10 @@ boot_once() {
   switch "$old" boot
   mapfile -t entries < <(grep --files-with-matches --fixed-strings "init=$new/init" "$BOOT_PARTITION"/loader/entries/*.conf)
   [ ${#entries[@]} -gt 0 ] || fail "$BOOT_PARTITION has no boot entry for $new"
-  bootctl set-oneshot "${entries[0]##*/}"
+  # With boot counting, the name of the file has counters, as in NAME+3.conf. The id of the entry has none.
+  local name=${entries[0]##*/}
+  name=${name%.conf}
+  bootctl set-oneshot "${name%+[0-9]*}.conf"
 }
 
 begin() {
