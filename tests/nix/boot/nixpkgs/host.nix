@@ -116,6 +116,8 @@
     # sshd of Debian needs it.
     tmpfiles.rules = [ "d /run/sshd 0755 root root" ];
   };
+  # It fails with the stand-ins, and its timer would start it in any case that runs on the hour.
+  services.logrotate.enable = false;
   fonts.fontconfig.enable = false;
   security.pam.services.login.lastlog.enable = lib.mkForce false;
   console.enable = false;

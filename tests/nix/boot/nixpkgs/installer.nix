@@ -47,7 +47,6 @@ in
     resolvconf.enable = false;
   };
   security.pam.services.sshd.startSession = pkgs.lib.mkForce false;
-  services.logrotate.enable = false;
   services.timesyncd.enable = false;
   systemd.services.suid-sgid-wrappers.enable = false;
   nix.settings.substituters = pkgs.lib.mkForce [ ];
