@@ -53,6 +53,17 @@ hosts=$(nix eval --json .#nixosConfigurations --apply 'builtins.mapAttrs (_: hos
 mapfile -t names < <(jq --raw-output 'keys[]' <<<"$hosts")
 [ ${#names[@]} -gt 0 ] || fail "flake.nix has no hosts" "describe your machines there first; nothing was written"
 
+# The copy of a host's folder has its key, with which each of the two could read the secrets of the other.
+declare -A host_with
+for name in "${names[@]}"; do
+  [ -s "hosts/$name/host.pub" ] || continue
+  key=$(tr --delete '[:space:]' <"hosts/$name/host.pub")
+  [ -z "${host_with[$key]-}" ] ||
+    fail "hosts/${host_with[$key]} and hosts/$name have the same key, so each could read the secrets of the other" \
+      "in the folder that is the copy, delete host.age, host.pub, secrets.yaml, keeper.pub and facter.json, and run this again; if that machine is installed, install it again. Nothing was written"
+  host_with[$key]=$name
+done
+
 # hosts/owners.pub has the public keys of the administrators, one on each line. `#` starts a comment.
 read_owners() {
   local line number=0
