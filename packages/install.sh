@@ -32,6 +32,8 @@ main() {
     make_report
     return
   fi
+  ! has_fact disks /dev/disk/by-id/REPLACE-ME ||
+    fail "a disk of $name is not filled in" "replace REPLACE-ME in flake.nix with its name, which \`ls -l /dev/disk/by-id\` shows on the machine; $outcome"
   step 1 "Checking $target"
   look "$target"
   judge "$target"
@@ -66,6 +68,8 @@ main() {
   step 6 "Waiting until $name is Ready"
   await_ready
   judge_keys
+  [ "$dry_run" = no ] ||
+    say "This was a dry run: nothing was changed. DISKO-SCRIPT and TOPLEVEL stand for the output of \`nix build\`, EXTRA-FILES for a temporary folder outside the repository"
 }
 
 [ "${BASH_SOURCE[0]}" != "$0" ] || main "$@"

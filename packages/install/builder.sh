@@ -43,6 +43,7 @@ has_emulator() {
 # The store or a cache may have everything.
 is_built() {
   local plan
+  say "Checking whether $name is built already"
   plan=$(PATH=$user_path nix build --dry-run --json --no-link "$flake#nixosConfigurations.$name.config.system.build.$1" 2>&1) &&
     [[ $plan = *'"drvPath"'* && $plan != *'will be built'* ]]
 }

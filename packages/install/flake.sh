@@ -28,7 +28,7 @@ find_host_folder() {
 # Puts hatrack.installation into $facts as lines of KEY=VALUE. A list repeats its key, and what is null or false has no line.
 read_facts() {
   facts=$(nix eval --json "$flake#nixosConfigurations.$name.config.hatrack.installation") ||
-    fail "the flake has no host $name, or the host does not evaluate" "correct the error above; \`nix flake check\` checks all hosts"
+    fail "the flake has no host $name, or the host does not evaluate" "correct the error above; flake.nix lists the hosts, and \`nix flake check --no-build\` checks all of them"
   facts=$(jq --raw-output '
     .labels |= (. // {} | to_entries | map("\(.key) \(.value[])"))
     | .network.dhcpByInterface |= (. // {} | to_entries | map("\(.key) \(.value)"))
