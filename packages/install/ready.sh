@@ -96,5 +96,6 @@ first_failure() {
     }
   done
   answer=$(on_machine curl --silent http://127.0.0.1:9470/readyz) || answer="no answer"
-  echo "its agent says: $answer; see $(as_typed "$installed") journalctl --boot --unit hatrack-agent"
+  # On a member of Kubernetes, the agent asks for a token until hatrack-enroll has brought its certificate.
+  echo "its agent says: $answer; see $(as_typed "$installed") journalctl --boot --unit hatrack-agent --unit hatrack-enroll"
 }
