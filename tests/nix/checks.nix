@@ -30,7 +30,7 @@ let
     dontFixup = true;
   });
 
-  # Only crates whose tests start no server.
+  # Only crates whose tests need no control plane. The one that starts Debian's adb server runs in `make test`.
   tests = pkgs.hatrack-agent.overrideAttrs (_: {
     pname = "hatrack-tests";
     buildPhase = ''
@@ -42,7 +42,7 @@ let
           "hats"
           "service"
         ]
-      }
+      } -- --skip real_adb_server
       runHook postBuild
     '';
     doCheck = false;
