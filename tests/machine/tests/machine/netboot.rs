@@ -39,6 +39,8 @@ async fn a_machine_that_boots_from_the_network_keeps_its_disk_until_the_answer_i
     let mut machine = Machine::boot_from_network(lan.pid(), payload).await.unwrap();
     run.says("52:54:00:12:34:56 loads the installer").await;
     machine.add_disk("system", 64 << 20).await.unwrap();
+    // On a busy host, the user manager of a login takes longer to start than ssh waits for an answer.
+    machine.run("sed --in-place /pam_systemd/d /etc/pam.d/common-session").await.unwrap();
     let start = format!(
         "mkfs.ext4 -q -L photos {DISK} && udevadm settle && systemctl start ssh && systemd-run -qu report /opt/report.sh /opt/look.sh"
     );
