@@ -24,6 +24,8 @@
     "tests/nix/{clone,digest,examples,expect,format,init,install,new,repositories,repository,run,scripts,staleness,tpm,verify,write-texts}"
     "tests/nix/installation/*"
     "tests/promises"
+    "tests/runner/{run,step,summary,test}"
     "tests/setup"
+    "tests/skip"
   ];
 }

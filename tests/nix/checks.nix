@@ -31,8 +31,12 @@ let
   });
 
   # Only crates whose tests need no control plane. The one that starts Debian's adb server runs in `make test`.
-  tests = pkgs.hatrack-agent.overrideAttrs (_: {
+  tests = pkgs.hatrack-agent.overrideAttrs (previous: {
     pname = "hatrack-tests";
+    nativeBuildInputs = previous.nativeBuildInputs ++ [
+      pkgs.openssh
+      pkgs.openssl
+    ];
     buildPhase = ''
       runHook preBuild
       cargo test --offline ${
@@ -40,7 +44,9 @@ let
           "api"
           "discover"
           "hats"
+          "ops"
           "service"
+          "society"
         ]
       } -- --skip real_adb_server
       runHook postBuild

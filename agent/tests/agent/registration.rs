@@ -95,7 +95,7 @@ async fn hundred_kills_at_any_moment_do_not_change_the_object() {
 }
 
 #[tokio::test]
-#[ignore = "takes minutes: cargo test --workspace --test agent -- --ignored thousand_kills"]
+#[ignore = "takes minutes: `make ignored` runs it"]
 async fn thousand_kills_at_any_moment_do_not_change_the_object() {
     restarts(1000).await;
 }

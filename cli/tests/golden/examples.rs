@@ -90,6 +90,9 @@ fn hats_with_a_plain_unit_have_one_wearer() {
 
 #[test]
 fn the_units_are_valid_and_bound_to_the_hat() {
+    if !hatrack_fixtures::has(&["systemd-analyze"]) {
+        return;
+    }
     for example in EXAMPLES {
         let units = tempfile::tempdir().unwrap();
         let unit = units.path().join(format!("{example}.service"));

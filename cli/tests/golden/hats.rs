@@ -235,6 +235,9 @@ fn the_graph_is_drawn_as_a_tree_and_as_a_picture() {
     session.run("graph --cluster lab --tree").run("graph --cluster lab --tree --last-known");
     session.set("PATH", "/nowhere").run("graph --cluster lab --svg");
     assert_golden!("graph-tree", session);
+    if !hatrack_fixtures::has(&["dot"]) {
+        return;
+    }
     let drawn = small().command("graph --cluster lab --svg").output().unwrap();
     let svg = String::from_utf8(drawn.stdout).unwrap();
     assert!(drawn.status.success() && svg.contains("<svg") && svg.contains("phones&#45;1"), "{svg}");
@@ -243,6 +246,9 @@ fn the_graph_is_drawn_as_a_tree_and_as_a_picture() {
 /// Compares the labels alone: the layout depends on the version of Graphviz.
 #[test]
 fn the_manual_shows_the_graph() {
+    if !hatrack_fixtures::has(&["dot"]) {
+        return;
+    }
     let picture = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/graph.svg");
     let drawn = String::from_utf8(small().command("graph --cluster lab --svg").output().unwrap().stdout).unwrap();
     if std::env::var_os("HATRACK_RECORD").is_some() && !drawn.is_empty() {
@@ -258,6 +264,9 @@ fn the_manual_shows_the_graph() {
 
 #[test]
 fn the_graph_is_valid_dot() {
+    if !hatrack_fixtures::has(&["dot"]) {
+        return;
+    }
     let mut session = small();
     session.run("graph --cluster lab");
     let text = session.command("graph --cluster lab").output().unwrap().stdout;

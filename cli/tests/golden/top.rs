@@ -40,6 +40,9 @@ fn read_until(output: &mut impl Read, text: &str) -> String {
 
 #[test]
 fn the_terminal_is_usable_after_q_and_ctrl_c() {
+    if !hatrack_fixtures::has(&["script"]) {
+        return;
+    }
     let folder = lab();
     for key in ["q", "\u{3}"] {
         let line = format!("stty rows 24 cols 80; '{HATRACK}' top --cluster lab; echo ended $?; stty -a");

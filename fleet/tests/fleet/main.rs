@@ -15,8 +15,7 @@ fn desk() -> Desk {
 
 /// Without root, the test is skipped.
 async fn lan() -> Option<Lan> {
-    if !nix::unistd::geteuid().is_root() {
-        hatrack_fixtures::skip("a network namespace needs root");
+    if !hatrack_fixtures::is_root("a network namespace") {
         return None;
     }
     Some(Lan::start().await)

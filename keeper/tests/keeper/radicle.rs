@@ -35,7 +35,7 @@ async fn node(shell: &Shell, options: &str) -> Program {
 }
 
 #[tokio::test]
-#[ignore = "builds Radicle, which takes many minutes"]
+#[ignore = "builds Radicle, which takes many minutes: `make ignored` runs it"]
 async fn the_ledger_is_replicated_between_two_nodes() {
     let (programs, site) = (programs(), site("control-1").await);
     site.ok(&format!("ln -s '{}'/* bin", programs.display())).await;

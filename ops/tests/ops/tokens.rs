@@ -33,6 +33,9 @@ fn the_signature_is_that_of_rfc_8037() {
 
 #[test]
 fn a_token_that_openssl_has_signed_is_taken() {
+    if !hatrack_fixtures::has(&["openssl"]) {
+        return;
+    }
     let claims = Machine::new().claims("restart:k3s");
     let (input, seed) = (claims.signing_input(Kind::Order, &ADA.public()), "01".repeat(32));
     let signature = bash(&format!(
@@ -76,6 +79,9 @@ fn a_token_that_is_forged_or_changed_is_refused() {
 
 #[test]
 fn keys_of_other_types_are_refused() {
+    if !hatrack_fixtures::has(&["ssh-keygen"]) {
+        return;
+    }
     let of = |file| String::from_utf8(bash(&format!("ssh-keygen -q -t ecdsa -N '' -f key; cat {file}"))).unwrap();
     assert_eq!(of("key").parse::<PrivateKey>().unwrap_err(), KeyError::Private);
     assert_eq!(of("key.pub").parse::<PublicKey>(), Err(KeyError::Public));

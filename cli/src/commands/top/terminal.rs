@@ -83,15 +83,18 @@ mod tests {
     /// Runs in the terminal of the test below.
     #[test]
     #[ignore = "panics on purpose"]
-    fn panics_in_full_screen() {
+    fn subprocess_panics_in_full_screen() {
         let _terminal = ratatui::try_init().unwrap();
         panic!("on purpose");
     }
 
     #[test]
     fn the_terminal_is_usable_after_a_panic() {
+        if !hatrack_fixtures::has(&["script"]) {
+            return;
+        }
         let program = std::env::current_exe().unwrap();
-        let test = "commands::top::terminal::tests::panics_in_full_screen";
+        let test = "commands::top::terminal::tests::subprocess_panics_in_full_screen";
         let line = format!("'{}' --ignored --exact {test}; stty -a", program.display());
         let mut script = Command::new("script");
         script.args(["-qec", &line, "/dev/null"]).stdin(Stdio::piped()).stdout(Stdio::piped());

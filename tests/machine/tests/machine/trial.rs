@@ -132,7 +132,7 @@ async fn a_new_system_becomes_the_boot_default_only_if_the_machine_is_as_good_as
 }
 
 #[tokio::test]
-#[ignore = "some twenty boots: run it after a change of packages/trial.sh"]
+#[ignore = "some twenty boots: `make ignored` runs it"]
 async fn silence_or_a_power_cut_at_any_step_of_a_trial_leaves_a_system_that_was_good() {
     if !can_run() {
         return;

@@ -14,7 +14,7 @@ const PROGRAMS: [&str; 3] = ["etcd", "kube-apiserver", "kube-controller-manager"
 
 #[test]
 #[ignore = "a process of the other tests"]
-fn finds() {
+fn subprocess_finds() {
     match Binaries::find() {
         Ok(found) => println!("=> {}", found.etcd.parent().unwrap().display()),
         Err(error) => println!("=> {error}"),
@@ -24,7 +24,7 @@ fn finds() {
 /// What [`Binaries::find`] says with these folders as `KUBEBUILDER_ASSETS` and `PATH`.
 fn find(assets: &Path, path: &Path) -> String {
     let output = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "binaries::finds", "--ignored", "--nocapture"])
+        .args(["--exact", "binaries::subprocess_finds", "--ignored", "--nocapture"])
         .env("KUBEBUILDER_ASSETS", assets)
         .env("PATH", path)
         .output()

@@ -69,13 +69,13 @@ async fn use_until_told(plane: &ControlPlane) {
 
 #[tokio::test]
 #[ignore = "a process of the other tests"]
-async fn joins() {
+async fn subprocess_joins() {
     use_until_told(&ControlPlane::shared().await.unwrap()).await;
 }
 
 #[tokio::test]
 #[ignore = "a process of the other tests"]
-async fn has_its_own() {
+async fn subprocess_has_its_own() {
     use_until_told(&ControlPlane::private(Options::default()).await.unwrap()).await;
 }
 
@@ -122,8 +122,8 @@ fn forget(folder: &Path) {
 fn processes_share_one_control_plane_and_the_last_ends_it() {
     let assets = assets();
     let (mut first, mut second) = std::thread::scope(|scope| {
-        let first = scope.spawn(|| User::start("sharing::joins", assets.path()));
-        let second = scope.spawn(|| User::start("sharing::joins", assets.path()));
+        let first = scope.spawn(|| User::start("sharing::subprocess_joins", assets.path()));
+        let second = scope.spawn(|| User::start("sharing::subprocess_joins", assets.path()));
         (first.join().unwrap(), second.join().unwrap())
     });
     assert_eq!(first.folder, second.folder);
@@ -131,7 +131,7 @@ fn processes_share_one_control_plane_and_the_last_ends_it() {
 
     let folder = first.folder.clone();
     first.kill();
-    let mut third = User::start("sharing::joins", assets.path());
+    let mut third = User::start("sharing::subprocess_joins", assets.path());
     assert_eq!(third.folder, folder);
     assert!(second.is_served() && third.is_served());
 
@@ -144,7 +144,7 @@ fn processes_share_one_control_plane_and_the_last_ends_it() {
 #[test]
 fn a_killed_process_leaves_nothing_behind() {
     let assets = assets();
-    let mut user = User::start("sharing::has_its_own", assets.path());
+    let mut user = User::start("sharing::subprocess_has_its_own", assets.path());
     assert!(user.is_served());
     let folder = user.folder.clone();
     assert!(processes_in(&folder).len() >= 4);
@@ -156,7 +156,7 @@ fn a_killed_process_leaves_nothing_behind() {
 #[test]
 fn what_a_killed_keeper_left_is_removed_by_the_next_user() {
     let assets = assets();
-    let user = User::start("sharing::has_its_own", assets.path());
+    let user = User::start("sharing::subprocess_has_its_own", assets.path());
     let left = user.folder.clone();
     // The keeper leads the process group of the servers. Without it nobody sees the user go.
     let keeper = getpgid(Some(processes_in(&left)[0])).unwrap();
@@ -164,7 +164,7 @@ fn what_a_killed_keeper_left_is_removed_by_the_next_user() {
     user.kill();
     assert!(left.exists() && !processes_in(&left).is_empty());
 
-    let next = User::start("sharing::has_its_own", assets.path());
+    let next = User::start("sharing::subprocess_has_its_own", assets.path());
     wait_until_gone(&left);
     let folder = next.folder.clone();
     next.kill();

@@ -1,0 +1,95 @@
+# The suites of tests, and what each of them runs. tests/runner/run starts this file for the Makefile.
+
+CHECK = lint unit sources
+TEST = $(CHECK) servers scripts
+SLOW = released pods machines nix boot ignored
+
+.PHONY: check test test-all $(TEST) $(SLOW) suites compile setup setup-machines setup-boot
+# Cargo, and what the tests compile, count the cores themselves.
+unexport MAKEFLAGS MFLAGS
+# With huge pages, rustc is a little faster. The servers of the control plane collect their garbage less often.
+export MALLOC_CONF = thp:always
+export GOGC = 300
+
+# Runs a command, and counts its tests for the summary.
+STEP = @tests/runner/step $@
+AGAIN = @$(MAKE) --no-print-directory --keep-going --file tests/runner/suites.mk
+# With `-p`, Cargo would select other features of the dependencies, and compile most of them again.
+CARGO_TEST = cargo test --workspace --no-fail-fast
+
+# The test targets that start no server. All others are the suite `servers`, except those with `test = false`.
+UNIT = decisions discovery gatekeeper golden machines manifests nvidia ops rules simulation
+SERVERS = $(filter-out $(UNIT),$(shell cargo metadata --no-deps --format-version 1 | \
+	jq --raw-output '.packages[].targets[] | select(.test and .kind == ["test"]) | .name'))
+
+# Kubernetes is downloaded where that is possible; `make test KUBEBUILDER_ASSETS=` builds the version of tests/control-plane instead.
+ifeq ($(origin KUBEBUILDER_ASSETS),undefined)
+servers pods machines boot ignored: export KUBEBUILDER_ASSETS = $(shell tests/control-plane/download)
+endif
+
+check: $(CHECK)
+
+# All is compiled before the suites run side by side, so that none waits for another's compiler.
+test: setup lint compile
+	$(AGAIN) --jobs=3 --assume-old=setup servers unit scripts sources
+
+test-all: test $(SLOW)
+
+# With --examples, rustdoc selects the features that clippy did, and the dependencies are not checked a second time.
+lint:
+	$(STEP) cargo fmt --check
+	$(STEP) cargo clippy --workspace --all-targets -- -D warnings
+	$(STEP) env RUSTDOCFLAGS=-Dwarnings cargo doc --workspace --no-deps --lib --bins --examples --quiet
+
+unit:
+	$(STEP) $(CARGO_TEST) --lib --bins $(addprefix --test ,$(UNIT)) -- --skip real_adb_server
+	$(STEP) $(CARGO_TEST) --doc
+
+sources:
+	$(STEP) tests/promises
+	$(STEP) tests/addresses
+	$(STEP) tests/import-cycles
+	$(STEP) tests/fixtures/record --check tests/fixtures/*.tree
+	$(STEP) tests/nix/digest check
+	$(STEP) tests/runner/test
+
+servers: setup
+	$(STEP) $(CARGO_TEST) $(addprefix --test ,$(SERVERS))
+	$(STEP) $(CARGO_TEST) --test discovery real_adb_server
+
+scripts: setup
+	$(STEP) tests/nix/run scripts
+	$(STEP) tests/dependencies
+	$(STEP) tests/install
+
+released:
+	$(STEP) tests/released/compile
+
+pods: setup
+	tests/pods/setup
+	$(STEP) $(CARGO_TEST) --test pods
+
+machines: setup setup-machines
+	$(STEP) $(CARGO_TEST) --test machine
+
+nix: setup
+	$(STEP) tests/nix/run hosts outputs tests repositories examples
+
+boot: setup setup-boot
+	$(STEP) tests/nix/boot/run
+
+# An ignored test whose name begins with `subprocess_` is started by another test.
+ignored: setup setup-machines
+	$(STEP) $(CARGO_TEST) --tests --test machine -- --ignored --skip subprocess_
+
+compile: setup
+	cargo test --workspace --no-run
+
+setup:
+	@tests/setup
+
+setup-machines setup-boot: setup-%:
+	@tests/setup $*
+
+suites:
+	@echo $(TEST) $(SLOW)
