@@ -2,6 +2,7 @@
 
 use std::error::Error;
 
+use crate::clock;
 use crate::cluster::{NotFound, folder, kubernetes};
 use crate::exit::Exit;
 use crate::output::style::{self, paint};
@@ -75,6 +76,8 @@ fn hint(error: &(dyn Error + 'static)) -> Option<String> {
         error.hint.clone()
     } else if error.is::<NotKept>() {
         Some(NotKept::HINT.to_owned())
+    } else if let Some(error) = error.downcast_ref::<clock::Error>() {
+        Some(error.hint())
     } else if let Some(error) = error.downcast_ref::<NotFound>() {
         error.hint()
     } else if let Some(error) = error.downcast_ref::<RegistrationError>() {

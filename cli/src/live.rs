@@ -4,11 +4,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use hatrack_api::{Agent, ClusterNode, Hat, HatBinding, HatPolicy, HatSwap, Pheromone, Proposal, Umwelt};
-use k8s_openapi::jiff::Timestamp;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 
+use crate::clock;
 use crate::cluster::Cluster;
 use crate::cluster::copies::Copies;
 use crate::cluster::kind::Namespaced;
@@ -132,7 +132,7 @@ impl Live {
 
     /// Saves the picture for the time when the API server is away.
     pub fn save(&mut self) {
-        lock(&self.picture).save(&self.copies, Timestamp::now());
+        lock(&self.picture).save(&self.copies, clock::now());
         self.save_at = Instant::now() + SAVE_INTERVAL;
     }
 }
@@ -143,7 +143,7 @@ pub fn lock(picture: &Mutex<Picture>) -> MutexGuard<'_, Picture> {
 
 fn recall(picture: &mut Picture, copies: &Copies) {
     fn one<K: Pictured>(picture: &mut Picture, copies: &Copies) {
-        if let Some(known) = copies.recall::<K>(Timestamp::now()) {
+        if let Some(known) = copies.recall::<K>(clock::now()) {
             picture.recall(known);
         }
     }
@@ -168,7 +168,7 @@ async fn follow<K: Pictured>(
         if is_denied {
             copies.forget::<K>();
         }
-        let fail = move |picture: &mut Picture| picture.fail::<K>(&error, is_denied, Timestamp::now());
+        let fail = move |picture: &mut Picture| picture.fail::<K>(&error, is_denied, clock::now());
         if changes.send(Message::Change(Box::new(fail))).await.is_err() {
             return;
         }
@@ -192,7 +192,7 @@ async fn follow_optional<K: Pictured + Namespaced>(cluster: Arc<Cluster>, change
             if is_missing {
                 picture.lack::<K>();
             } else {
-                picture.fail::<K>(&error, is_denied, Timestamp::now());
+                picture.fail::<K>(&error, is_denied, clock::now());
             }
         };
         if changes.send(Message::Change(Box::new(fail))).await.is_err() {
@@ -223,7 +223,7 @@ async fn forward<K: Pictured>(
         let only = only.map(str::to_owned);
         let apply = |picture: &mut Picture| {
             picture.limit::<K>(only);
-            picture.apply(change, Timestamp::now());
+            picture.apply(change, clock::now());
         };
         changes.send(Message::Change(Box::new(apply))).await.ok()?;
     }
@@ -243,7 +243,7 @@ async fn follow_held(messages: mpsc::Sender<Message>) {
 
 /// Reports when the API server no longer answers, and when it is back.
 async fn keep_contact(kubernetes: Kubernetes, messages: mpsc::Sender<Message>) {
-    let (mut last, mut is_away) = (Timestamp::now(), false);
+    let (mut last, mut is_away) = (clock::now(), false);
     loop {
         sleep(CONTACT_INTERVAL).await;
         let message = match kubernetes.ping().await {
@@ -253,7 +253,7 @@ async fn keep_contact(kubernetes: Kubernetes, messages: mpsc::Sender<Message>) {
                 Message::Change(Box::new(move |picture: &mut Picture| picture.lose(last, &error)))
             }
             _ => {
-                last = Timestamp::now();
+                last = clock::now();
                 if !std::mem::take(&mut is_away) {
                     continue;
                 }

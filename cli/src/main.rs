@@ -3,6 +3,7 @@
 //! | module | content |
 //! |---|---|
 //! | `args` | commands and options |
+//! | `clock` | the current time, which tests set |
 //! | `commands` | one file for each command |
 //! | `cluster` | reads and writes a cluster in Kubernetes or in a folder |
 //! | `live` | follows a cluster for `top` and `mcp` |
@@ -12,6 +13,7 @@
 //! | `output` | writes to stdout and stderr |
 
 mod args;
+mod clock;
 mod cluster;
 mod commands;
 mod errors;
@@ -37,7 +39,10 @@ use crate::args::Arguments;
 use crate::output::Printer;
 
 fn main() -> ExitCode {
+    // First, because options can name a time of today.
+    let clock = clock::init();
     let arguments = Arguments::parse();
     let printer = Printer::new(arguments.color.into());
-    commands::run(arguments.command, &printer).unwrap_or_else(|error| errors::report(&error, &printer).into())
+    let ran = clock.map_err(Into::into).and_then(|()| commands::run(arguments.command, &printer));
+    ran.unwrap_or_else(|error| errors::report(&error, &printer).into())
 }

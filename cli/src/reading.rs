@@ -3,6 +3,7 @@
 use k8s_openapi::jiff::Timestamp;
 
 use crate::args::Format;
+use crate::clock;
 use crate::cluster::Cluster;
 use crate::cluster::copies::Copies;
 use crate::cluster::kind::Kind;
@@ -81,12 +82,12 @@ pub async fn read<T: Recall>(
     match cluster {
         // A folder can always be read.
         Cluster::Folder(_) if wish.last_known => {
-            let now = Timestamp::now();
+            let now = clock::now();
             Ok(Answer::LastKnown(LastKnown::new(ask(cluster).await?, now), None))
         }
         Cluster::Folder(_) => Ok(Answer::Live(ask(cluster).await?)),
         Cluster::Kubernetes(kubernetes) if wish.last_known => {
-            let known = T::recall(&kubernetes.copies, Timestamp::now()).ok_or(NotKept)?;
+            let known = T::recall(&kubernetes.copies, clock::now()).ok_or(NotKept)?;
             Ok(Answer::LastKnown(known, None))
         }
         Cluster::Kubernetes(kubernetes) => ask_server(cluster, kubernetes, wish.format, ask).await,
@@ -110,7 +111,7 @@ async fn ask_server<T: Recall>(
         Err(Ok(error)) => return Err(error.into()),
         Err(Err(error)) => return Err(error),
     };
-    let now = Timestamp::now();
+    let now = clock::now();
     match T::recall(&kubernetes.copies, now) {
         None => Err(NotLive { hint: Some(without_copy(&reason)), reason }.into()),
         Some(known) if matches!(format, Format::Table | Format::Wide) => {

@@ -5,6 +5,7 @@
 
 mod golden {
     mod agents;
+    mod clock;
     mod errors;
     mod examples;
     mod hats;

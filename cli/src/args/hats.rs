@@ -9,7 +9,7 @@ use jiff::Timestamp;
 
 use super::options::{ClusterOptions, LastKnownOption, OutputOptions};
 use super::values::{
-    SkillFilter, binding_name, duration, object_name, seconds, service_account, skill, time, time_or_duration,
+    SkillFilter, Until, binding_name, duration, object_name, seconds, service_account, skill, time, time_or_duration,
 };
 
 /// List the hats with their wearers, terms and waiting requests.
@@ -138,7 +138,7 @@ pub struct Plan {
 
     /// Stop at this time, or after a duration such as `8h` or `90m`
     #[arg(long, value_name = "TIME", default_value = "24h", value_parser = time_or_duration)]
-    pub until: Timestamp,
+    pub until: Until,
 
     #[command(flatten)]
     pub cluster: ClusterOptions,

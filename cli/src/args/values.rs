@@ -12,6 +12,8 @@ use jiff::civil::DateTime;
 use kube::Resource as _;
 use reqwest::Url;
 
+use crate::clock;
+
 /// The name of a node.
 pub fn node_name(text: &str) -> Result<String, String> {
     check_name(text).map(|()| text.to_owned()).map_err(|error| error.to_string())
@@ -158,7 +160,7 @@ pub fn time(text: &str) -> Result<Timestamp, String> {
         return Ok(time);
     }
     let zone = jiff::tz::TimeZone::system();
-    let today = || jiff::Zoned::now().date();
+    let today = || zone.to_datetime(clock::now()).date();
     let civil = text.parse::<DateTime>().ok();
     let civil = civil.or_else(|| Some(today().to_datetime(text.parse::<jiff::civil::Time>().ok()?)));
     let zoned = civil.and_then(|civil| civil.to_zoned(zone).ok());
@@ -184,13 +186,29 @@ pub fn duration_between(min: &'static str, max: &'static str) -> impl TypedValue
     }
 }
 
+/// The end of a period that begins now.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Until {
+    At(Timestamp),
+    After(Duration),
+}
+
+impl Until {
+    pub fn time(self, now: Timestamp) -> Timestamp {
+        match self {
+            Self::At(time) => time,
+            Self::After(duration) => now.checked_add(duration).unwrap_or(Timestamp::MAX),
+        }
+    }
+}
+
 /// A time in the future, or the duration until then.
-pub fn time_or_duration(text: &str) -> Result<Timestamp, String> {
+pub fn time_or_duration(text: &str) -> Result<Until, String> {
     if let Ok(duration) = duration(text) {
-        return Timestamp::now().checked_add(duration).map_err(|error| error.to_string());
+        return clock::now().checked_add(duration).map(|_| Until::After(duration)).map_err(|error| error.to_string());
     }
     let time = time(text).map_err(|_| "must be a time such as `14:03` or a duration such as `8h`".to_owned())?;
-    if time > Timestamp::now() { Ok(time) } else { Err("must be in the future".to_owned()) }
+    if time > clock::now() { Ok(Until::At(time)) } else { Err("must be in the future".to_owned()) }
 }
 
 #[cfg(test)]
@@ -237,6 +255,7 @@ mod tests {
         assert_eq!(duration("90s"), Ok(Duration::from_secs(90)));
         assert_eq!(duration("1h30m"), Ok(Duration::from_mins(90)));
         assert!(duration("0s").is_err() && duration("-1s").is_err() && duration("soon").is_err());
-        assert!(time_or_duration("8h").is_ok() && time_or_duration("2020-01-01T00:00:00Z").is_err());
+        assert_eq!(time_or_duration("8h"), Ok(Until::After(Duration::from_hours(8))));
+        assert!(time_or_duration("2020-01-01T00:00:00Z").is_err() && time_or_duration("100000000h").is_err());
     }
 }

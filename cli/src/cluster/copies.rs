@@ -53,7 +53,7 @@ impl Copies {
         let is_new = !folder.exists();
         _ = write(&file, &Stored { seen_at, items: Items(objects) });
         if is_new {
-            sweep(folder);
+            sweep(folder, seen_at);
         }
     }
 
@@ -120,11 +120,11 @@ fn is_recent(seen_at: Timestamp, now: Timestamp) -> bool {
 }
 
 /// Deletes the other folders that have not changed for a long time, such as those of credentials that were replaced.
-fn sweep(folder: &Path) {
+fn sweep(folder: &Path, now: Timestamp) {
     let others = folder.parent().and_then(|parent| fs::read_dir(parent).ok()).into_iter().flatten().flatten();
     for other in others.map(|entry| entry.path()).filter(|other| other != folder && is_id(other)) {
         let changed = fs::metadata(&other).and_then(|metadata| metadata.modified());
-        if changed.is_ok_and(|time| time.elapsed().is_ok_and(|age| age > MAX_AGE.unsigned_abs())) {
+        if changed.is_ok_and(|time| Timestamp::try_from(time).is_ok_and(|time| now.duration_since(time) > MAX_AGE)) {
             _ = fs::remove_dir_all(other);
         }
     }
@@ -286,9 +286,8 @@ mod tests {
     fn old_folders_of_other_clusters_are_deleted() {
         let cache = tempfile::tempdir().unwrap();
         let (own, old, young) = ("0".repeat(32), "a".repeat(32), "b".repeat(32));
-        let long_ago = std::time::SystemTime::now() - 2 * MAX_AGE.unsigned_abs();
-        for (name, time) in [(&old, long_ago), (&young, std::time::SystemTime::now()), (&"images".to_owned(), long_ago)]
-        {
+        let long_ago = std::time::SystemTime::from(now() - 2 * MAX_AGE);
+        for (name, time) in [(&old, long_ago), (&young, now().into()), (&"images".to_owned(), long_ago)] {
             fs::create_dir(cache.path().join(name)).unwrap();
             fs::File::open(cache.path().join(name)).unwrap().set_modified(time).unwrap();
         }

@@ -16,7 +16,6 @@ use std::path::{Path, PathBuf};
 use hatrack_api::{Agent, ClusterNode, Hat, HatBinding, HatPolicy, HatSwap, Pheromone, Umwelt};
 use hatrack_society::signals::Decay;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use uuid::Uuid;
 
@@ -26,6 +25,7 @@ use self::reading::read;
 use super::kind::Kind;
 use super::request::HatRequest;
 use super::snapshot::Snapshot;
+use crate::clock;
 use crate::registration::{Registered, Registration, RegistrationError};
 
 /// The default namespace.
@@ -178,7 +178,7 @@ impl Folder {
     /// Creates a signal with a name that begins with its current one, and deletes those that have faded.
     pub fn emit(&self, namespace: &str, mut signal: Pheromone) -> Result<Pheromone, Error> {
         let writer = self.lock()?;
-        for faded in self.list()?.iter().filter(|old| Decay::of(old).has_faded(Timestamp::now())) {
+        for faded in self.list()?.iter().filter(|old| Decay::of(old).has_faded(clock::now())) {
             writer.remove(faded)?;
         }
         signal.metadata.name = Some(format!("{}{:.12}", signal.name_any(), Uuid::new_v4().simple().to_string()));
@@ -199,7 +199,7 @@ impl Folder {
 
 /// The new node, based on the existing one.
 fn registered(existing: Option<&ClusterNode>, registration: &Registration) -> ClusterNode {
-    let now = Time(Timestamp::now());
+    let now = Time(clock::now());
     let mut node = ClusterNode::new(&registration.name, registration.spec.clone());
     let mut generation = 1;
     if let Some(existing) = existing {

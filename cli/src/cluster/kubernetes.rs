@@ -14,7 +14,6 @@ use hatrack_api::{ClusterNode, HatBinding, HatSwap, SYSTEM_NAMESPACE};
 use k8s_openapi::api::authentication::v1::SelfSubjectReview;
 use k8s_openapi::api::authorization::v1::{ResourceAttributes, SelfSubjectAccessReview, SelfSubjectAccessReviewSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use k8s_openapi::jiff::Timestamp;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams, Preconditions};
 use kube::config::{KubeConfigOptions, Kubeconfig, KubeconfigError};
 use kube::runtime::watcher;
@@ -26,6 +25,7 @@ use super::copies::Copies;
 use super::kind::{Kind, Namespaced};
 use super::request::HatRequest;
 use super::snapshot::Snapshot;
+use crate::clock;
 use crate::hints::apply_manifests;
 use crate::registration::{Registered, Registration, RegistrationError};
 
@@ -259,10 +259,11 @@ impl Answer {
 
 impl Kubernetes {
     /// Connects with the kubeconfig, or with the service account of the pod.
-    pub async fn connect(context: Option<&str>) -> Result<Self, Error> {
+    pub async fn connect(context: Option<&str>) -> anyhow::Result<Self> {
         _ = rustls::crypto::ring::default_provider().install_default();
         let (config, name) = config(context).await?;
-        Self::of(config, name, LIMITS)
+        clock::must_be_real("a Kubernetes cluster")?;
+        Ok(Self::of(config, name, LIMITS)?)
     }
 
     /// The same cluster with shorter limits.
@@ -286,7 +287,7 @@ impl Kubernetes {
     /// Keeps a complete list for the time when the API server is away.
     fn keep<K: Kind>(&self, found: Result<Vec<K>, Error>) -> Result<Vec<K>, Error> {
         if let Ok(objects) = &found {
-            self.copies.keep(objects, Timestamp::now());
+            self.copies.keep(objects, clock::now());
         }
         self.checked::<K, _>(found)
     }
@@ -434,7 +435,7 @@ impl Kubernetes {
     }
 
     async fn apply_status(&self, registration: &Registration, node: &ClusterNode) -> Result<ClusterNode, Error> {
-        let now = Time(Timestamp::now());
+        let now = Time(clock::now());
         let mut status = registration.status(node.status.as_ref(), node.metadata.generation, &now);
         status.hats = None;
         status.summary.get_or_insert_default().hats = None;

@@ -3,7 +3,8 @@
 use hatrack_api::HatBinding;
 use hatrack_api::hat_binding::{HatBindingSpec, ServiceAccountRef, Wearer};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use k8s_openapi::jiff::Timestamp;
+
+use crate::clock;
 
 #[derive(Debug, Clone)]
 pub struct HatRequest {
@@ -20,7 +21,7 @@ pub struct HatRequest {
 impl HatRequest {
     pub fn binding(&self) -> HatBinding {
         let wearer = Wearer { spiffe_id: self.spiffe_id.clone(), service_account_ref: self.account.clone() };
-        let requested_at = Some(Time(Timestamp::now()));
+        let requested_at = Some(Time(clock::now()));
         let spec = HatBindingSpec { hat: self.hat.clone(), wearer, requested_at, ..HatBindingSpec::default() };
         let mut binding = HatBinding::new("", spec);
         binding.metadata.name.clone_from(&self.name);

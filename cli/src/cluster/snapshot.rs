@@ -15,6 +15,7 @@ use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 
 use super::kind::Kind;
+use crate::clock;
 
 /// The caveat of a prediction from a snapshot that lacks the Umwelts.
 pub const WITHOUT_UMWELTS: &str =
@@ -42,7 +43,7 @@ pub struct Snapshot {
 
 /// The current time on the clocks of a `World`.
 pub fn now() -> Moment {
-    Moment { wall: Timestamp::now(), steady: EPOCH }
+    Moment { wall: clock::now(), steady: EPOCH }
 }
 
 impl Snapshot {
@@ -124,7 +125,7 @@ fn ready_condition(node: &ClusterNode) -> Option<&Condition> {
 fn initialized(mut binding: HatBinding) -> HatBinding {
     let key = binding.key();
     binding.metadata.uid.get_or_insert(key);
-    binding.metadata.creation_timestamp.get_or_insert_with(|| Time(Timestamp::now()));
+    binding.metadata.creation_timestamp.get_or_insert_with(|| Time(clock::now()));
     binding
 }
 

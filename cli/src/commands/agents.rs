@@ -2,11 +2,11 @@
 
 use hatrack_api::{Agent, HatBinding};
 use hatrack_society::health::Health;
-use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 
 use super::list;
 use crate::args::Agents;
+use crate::clock;
 use crate::cluster::{Cluster, kubernetes};
 use crate::exit::Exit;
 use crate::output::Printer;
@@ -20,7 +20,7 @@ pub async fn run(options: &Agents, printer: &Printer) -> anyhow::Result<Exit> {
         Err(error) if error.downcast_ref().is_some_and(kubernetes::Error::is_forbidden) => None,
         bindings => Some(bindings?),
     };
-    let now = Timestamp::now();
+    let now = clock::now();
     let rows = agents::worst_first(&found, bindings.as_deref(), now);
     let health = |agent: &Agent| ("health", Health::of(agent, now).to_string().into());
     list::print_with(&found, health, &options.output, printer, |wide| agents::table(&rows, wide, now))?;

@@ -1,12 +1,12 @@
 //! `hatrack bindings`.
 
 use hatrack_api::HatBinding;
-use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 
 use super::list;
 use super::watch::{self, WatchView};
 use crate::args::{Bindings, OutputOptions};
+use crate::clock;
 use crate::cluster::Cluster;
 use crate::exit::Exit;
 use crate::hints::cluster_option;
@@ -54,7 +54,7 @@ fn print_last_known(
         found
     });
     let text = found.text(|found, seen_at| {
-        let table = |wide| bindings::table(found, wide, Timestamp::now());
+        let table = |wide| bindings::table(found, wide, clock::now());
         list::text(found, Some(seen_at), &options.output, printer.width, table)
     });
     printer.data(&text?)?;
@@ -84,14 +84,14 @@ impl WatchView<HatBinding> for Bindings {
     }
 
     fn describe_new(&self, binding: &HatBinding) -> String {
-        bindings::appeared(binding, Timestamp::now())
+        bindings::appeared(binding, clock::now())
     }
 
     fn describe_change(&self, old: &HatBinding, new: &HatBinding) -> String {
-        bindings::changes(old, new, Timestamp::now())
+        bindings::changes(old, new, clock::now())
     }
 }
 
 pub fn print(found: &[HatBinding], output: &OutputOptions, printer: &Printer) -> anyhow::Result<()> {
-    list::print(found, output, printer, |wide| bindings::table(found, wide, Timestamp::now()))
+    list::print(found, output, printer, |wide| bindings::table(found, wide, clock::now()))
 }

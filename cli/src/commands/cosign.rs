@@ -5,9 +5,9 @@ use std::cell::Cell;
 use hatrack_api::HatBinding;
 use hatrack_api::hat_binding::Cosignature;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use k8s_openapi::jiff::Timestamp;
 
 use crate::args::Cosign;
+use crate::clock;
 use crate::cluster::Cluster;
 use crate::exit::Exit;
 use crate::identity;
@@ -18,7 +18,7 @@ pub async fn run(options: &Cosign, printer: &Printer) -> anyhow::Result<Exit> {
     let cluster = Cluster::open(&options.cluster).await?;
     let me = identity::of(&cluster, &options.identity).await?.spiffe_id;
     let namespace = options.binding.namespace.as_deref().unwrap_or_else(|| cluster.namespace());
-    let signed_at = Some(Time(Timestamp::now()));
+    let signed_at = Some(Time(clock::now()));
     let has_signed = Cell::new(false);
     let sign = |binding: &HatBinding| {
         identity::must_not_be_wearer(&me, binding, "co-sign")?;

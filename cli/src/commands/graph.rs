@@ -9,6 +9,7 @@ use k8s_openapi::jiff::Timestamp;
 
 use super::list;
 use crate::args::{Format, Graph};
+use crate::clock;
 use crate::cluster::Cluster;
 use crate::cluster::snapshot::{self, Snapshot};
 use crate::errors::CommandError;
@@ -35,7 +36,7 @@ pub async fn run(options: &Graph, printer: &Printer) -> anyhow::Result<Exit> {
 }
 
 fn text(options: &Graph, snapshot: &Snapshot, seen_at: Option<Timestamp>) -> anyhow::Result<String> {
-    let now = Timestamp::now();
+    let now = clock::now();
     if options.tree {
         let seen = seen_at.map(|at| age::seen(at, now)).unwrap_or_default();
         return Ok(seen + &tree::text(snapshot, now));

@@ -8,6 +8,7 @@ use serde::Serialize;
 
 use super::list;
 use crate::args::{Format, Hats};
+use crate::clock;
 use crate::cluster::Cluster;
 use crate::cluster::snapshot::{self, Snapshot};
 use crate::exit::Exit;
@@ -76,7 +77,7 @@ fn text(
     seen_at: Option<Timestamp>,
     width: Option<usize>,
 ) -> anyhow::Result<String> {
-    let (found, now, output) = (select(options, snapshot), Timestamp::now(), &options.output);
+    let (found, now, output) = (select(options, snapshot), clock::now(), &options.output);
     if !is_report(options, &found) {
         return list::text(&found, seen_at, output, width, |wide| hats::table(&found, snapshot, wide, now));
     }

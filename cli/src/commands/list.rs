@@ -8,6 +8,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::args::{Format, NamespaceOptions, OutputOptions};
+use crate::clock;
 use crate::cluster::kind::{Kind, Namespaced};
 use crate::cluster::{Cluster, kubernetes};
 use crate::errors::{self, CommandError};
@@ -100,7 +101,7 @@ pub fn text<K: Kind>(
         (None, format) => {
             let wide = format == Format::Wide;
             let table = match seen_at {
-                Some(seen_at) => table(wide).with_first("SEEN", &age::ago(seen_at, Timestamp::now())),
+                Some(seen_at) => table(wide).with_first("SEEN", &age::ago(seen_at, clock::now())),
                 None => table(wide),
             };
             table.render(width.filter(|_| !wide), !output.no_headers, 0)

@@ -1,12 +1,12 @@
 //! `hatrack nodes`.
 
 use hatrack_api::ClusterNode;
-use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 
 use super::list;
 use super::watch::{self, WatchView};
 use crate::args::{Nodes, OutputOptions};
+use crate::clock;
 use crate::cluster::Cluster;
 use crate::exit::Exit;
 use crate::hints::cluster_option;
@@ -49,7 +49,7 @@ fn print_last_known(
         found
     });
     let text = found.text(|found, seen_at| {
-        let table = |wide| nodes::table(found, wide, Timestamp::now());
+        let table = |wide| nodes::table(found, wide, clock::now());
         list::text(found, Some(seen_at), &options.output, printer.width, table)
     });
     printer.data(&text?)?;
@@ -80,5 +80,5 @@ impl WatchView<ClusterNode> for Nodes {
 }
 
 pub fn print(found: &[ClusterNode], output: &OutputOptions, printer: &Printer) -> anyhow::Result<()> {
-    list::print(found, output, printer, |wide| nodes::table(found, wide, Timestamp::now()))
+    list::print(found, output, printer, |wide| nodes::table(found, wide, clock::now()))
 }

@@ -10,6 +10,7 @@ use serde::Serialize;
 
 use super::list;
 use crate::args::{Format, OutputOptions, Phones};
+use crate::clock;
 use crate::cluster::Cluster;
 use crate::exit::Exit;
 use crate::output::{Printer, lines, structured};
@@ -80,5 +81,5 @@ fn text(
     }
     let layout = Layout { width, headers: !output.no_headers, wide: output.output == Format::Wide };
     let reports = nodes.iter().map(|node| phones::report(node, layout)).collect::<Vec<_>>().join("\n");
-    Ok(seen_at.map(|at| age::seen(at, Timestamp::now())).unwrap_or_default() + &reports)
+    Ok(seen_at.map(|at| age::seen(at, clock::now())).unwrap_or_default() + &reports)
 }

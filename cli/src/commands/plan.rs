@@ -27,10 +27,11 @@ pub async fn run(options: &Plan, printer: &Printer) -> anyhow::Result<Exit> {
         printer.note(snapshot::WITHOUT_UMWELTS);
     }
     let now = snapshot::now();
-    let horizon = Horizon { until: options.until, transitions: options.next };
+    let until = options.until.time(now.wall);
+    let horizon = Horizon { until, transitions: options.next };
     let ahead = forecast(&snapshot, now, horizon, |_| false);
     print(&ahead, &options.output, now.wall, printer)?;
-    printer.message(&summary(&ahead, options.until, now.wall));
+    printer.message(&summary(&ahead, until, now.wall));
     if snapshot.hats.is_empty() {
         printer.hint(&create_first_hats(cluster.folder()));
     }
@@ -169,8 +170,9 @@ fn held_table(ahead: &Forecast, now: Timestamp) -> Table {
 
 fn summary(ahead: &Forecast, until: Timestamp, now: Timestamp) -> String {
     let more = if ahead.is_truncated { ", and more later" } else { "" };
-    // Some time has passed since the option was parsed.
-    let span = age::between(now, until + SignedDuration::from_secs(2));
+    // Exact, and as the option is written: the format of ages would turn `1h` into `60m`.
+    let span = SignedDuration::from_secs((until.as_second() - now.as_second()).max(0));
+    let span = format!("{span:#}").replace(' ', "");
     let (due, later) = (ahead.now.len(), ahead.later.len());
     format!("transitions: {due} now, {later} within {span}{more}, if the cluster does not change")
 }

@@ -10,12 +10,12 @@ use hatrack_api::hat_binding::ServiceAccountRef;
 use hatrack_society::health::{History, Outcome};
 use hatrack_society::status_message;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use k8s_openapi::jiff::Timestamp;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use self::model::{Failure, Model};
 use self::question::Question;
 use crate::args::Probe;
+use crate::clock;
 use crate::cluster::kubernetes::Kubernetes;
 use crate::errors;
 use crate::exit::{Exit, until_terminated};
@@ -86,7 +86,7 @@ impl Prober<'_> {
         };
         let report = HealthReport {
             state: self.history.add(outcome),
-            checked_at: Time(Timestamp::now()),
+            checked_at: Time(clock::now()),
             // A question that takes longer than the interval delays the next report.
             period_seconds: every.unwrap_or_default().max(timeout).as_secs().cast_signed(),
             latency_millis: i64::try_from(latency.min(timeout).as_millis())?,

@@ -4,12 +4,12 @@ use hatrack_api::Proposal;
 use hatrack_api::proposal::ProposalPhase;
 use hatrack_society::change::{self, Step};
 use hatrack_society::risk;
-use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kube::api::DynamicObject;
 
 use super::{list, proposal};
 use crate::args::{Format, Proposals};
+use crate::clock;
 use crate::cluster::Cluster;
 use crate::cluster::kubernetes::Kubernetes;
 use crate::exit::Exit;
@@ -26,7 +26,7 @@ pub async fn run(options: &Proposals, printer: &Printer) -> anyhow::Result<Exit>
         Some(name) => vec![list::one(&cluster, &options.namespace, name, printer).await?],
         None => list::readable(&cluster, &options.namespace, printer).await?.0,
     };
-    let now = Timestamp::now();
+    let now = clock::now();
     let (Some(_), [proposal], Format::Table | Format::Wide) = (&options.name, found.as_slice(), options.output.output)
     else {
         let held = held_here().await.unwrap_or_else(|error| {

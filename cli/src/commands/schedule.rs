@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use k8s_openapi::jiff::Timestamp;
-
 use super::list;
 use crate::args::Schedule;
+use crate::clock;
 use crate::cluster::Cluster;
 use crate::cluster::folder::Folder;
 use crate::cluster::folder::schedule::Pass;
@@ -43,21 +42,22 @@ async fn watch(folder: &Folder, options: &Schedule, printer: &Printer) -> anyhow
     let mut changes = FolderChanges::open(folder.clone(), Folder::all_folders)?;
     let mut first = true;
     loop {
-        let wait = match folder.schedule() {
+        let due = match folder.schedule() {
             Ok(pass) => {
                 print(&pass, options, first, printer)?;
                 first = first && pass.records.is_empty();
-                pass.wait
+                pass.due
             }
             Err(error) => {
                 errors::report(&error.into(), printer);
-                Some(RETRY)
+                None
             }
         };
-        tokio::select! {
-            changed = changes.next() => changed?,
-            () = tokio::time::sleep(wait.unwrap_or(RETRY)) => {}
+        match due {
+            Some(due) => clock::timeout_at(due, changes.next()).await,
+            None => tokio::time::timeout(RETRY, changes.next()).await.ok(),
         }
+        .transpose()?;
     }
 }
 
@@ -66,7 +66,7 @@ fn print(pass: &Pass, options: &Schedule, headers: bool, printer: &Printer) -> a
     if options.watch && pass.records.is_empty() {
         return Ok(());
     }
-    let now = Timestamp::now();
+    let now = clock::now();
     let mut output = options.output.clone();
     output.no_headers = output.no_headers || !headers;
     list::print(&pass.records, &output, printer, |wide| {

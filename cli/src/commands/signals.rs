@@ -2,10 +2,10 @@
 
 use hatrack_api::{Agent, Pheromone, Umwelt};
 use hatrack_society::signals::{Decay, Senses, strongest_first};
-use k8s_openapi::jiff::Timestamp;
 
 use super::list;
 use crate::args::Signals;
+use crate::clock;
 use crate::cluster::Cluster;
 use crate::errors::CommandError;
 use crate::exit::Exit;
@@ -21,7 +21,7 @@ pub async fn run(options: &Signals, printer: &Printer) -> anyhow::Result<Exit> {
     for signal in &mut all {
         signal.metadata.managed_fields = None;
     }
-    let now = Timestamp::now();
+    let now = clock::now();
     let selected = all.iter().filter(|signal| options.type_.as_ref().is_none_or(|wanted| *wanted == signal.spec.type_));
     let found: Vec<Pheromone> = strongest_first(selected, now).into_iter().cloned().collect();
     let intensity = |signal: &Pheromone| ("intensity", Decay::of(signal).intensity(now).into());

@@ -4,12 +4,12 @@ mod file;
 
 use hatrack_api::cluster_node::Class;
 use hatrack_api::enrollment::{TokenFile, hash_text};
-use k8s_openapi::jiff::Timestamp;
 use ring::digest::{SHA256, digest};
 use serde::Serialize;
 
 use self::file::Destination;
 use crate::args::{ClusterOptions, CreateToken, Format, ListTokens, RevokeToken, TokenVerb};
+use crate::clock;
 use crate::cluster::kubernetes::{Address, Kubernetes};
 use crate::cluster::token::{NewToken, Token};
 use crate::cluster::{Cluster, NotFound};
@@ -40,7 +40,7 @@ async fn open(options: &ClusterOptions) -> anyhow::Result<Kubernetes> {
 
 async fn create(options: &CreateToken, printer: &Printer) -> anyhow::Result<Exit> {
     let cluster = open(&options.cluster).await?;
-    let now = Timestamp::now();
+    let now = clock::now();
     let new = NewToken::random(&options.name, options.class, options.ttl, now)?;
     let file = file_of(options, &cluster.address, &new)?;
     let mut existing = cluster.tokens().await?;
@@ -130,7 +130,7 @@ struct TokenOutput {
 
 async fn list(options: &ListTokens, printer: &Printer) -> anyhow::Result<Exit> {
     let found = open(&options.cluster).await?.tokens().await?;
-    let now = Timestamp::now();
+    let now = clock::now();
     let output_of = |token: &Token| TokenOutput {
         id: token.id.clone(),
         node: token.node.clone(),

@@ -7,11 +7,11 @@ use hatrack_api::cluster_node::DeviceClass;
 use hatrack_api::hat_binding::{Phase, ServiceAccountRef};
 use hatrack_api::{ClusterNode, Hat, HatBinding, HatPolicy};
 use hatrack_hats::throttles::spiffe_id;
-use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 
 use super::register::register;
 use crate::args::{ClusterOptions, MachineOptions, Try};
+use crate::clock;
 use crate::cluster::Cluster;
 use crate::cluster::folder::{self, Folder};
 use crate::cluster::request::HatRequest;
@@ -92,7 +92,7 @@ fn manifest(node: &ClusterNode, folder: &Folder) -> String {
 }
 
 fn wearers(requests: &[HatBinding], layout: Layout) -> String {
-    let table = bindings::short_table(requests, Timestamp::now());
+    let table = bindings::short_table(requests, clock::now());
     format!("{}\n{}", paint(style::HEADING, "Who wears which hat"), table.render(layout.width, true, 2))
 }
 
@@ -102,7 +102,7 @@ fn reasons(requests: &[HatBinding], layout: Layout) -> String {
     if waiting.is_empty() {
         return String::new();
     }
-    let now = Timestamp::now();
+    let now = clock::now();
     let why = |binding: &&HatBinding| {
         let name = paint(bindings::style_of(Phase::Pending), &binding.spec.hat);
         format!("  {name}\n{}", indented(&bindings::why(binding, now), 4, layout.width))
@@ -117,7 +117,7 @@ fn new_folder() -> anyhow::Result<PathBuf> {
 }
 
 fn node_table(node: &ClusterNode, layout: Layout) -> String {
-    let table = nodes::table(std::slice::from_ref(node), false, Timestamp::now());
+    let table = nodes::table(std::slice::from_ref(node), false, clock::now());
     let heading = paint(style::HEADING, "Node");
     format!("{heading}\n{}", table.render(layout.width, true, 2))
 }

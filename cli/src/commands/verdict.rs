@@ -1,14 +1,12 @@
 //! `hatrack verdict`.
 
-use std::time::Duration;
-
 use hatrack_api::HatBinding;
 use hatrack_api::hat_binding::{Verdict as Entry, VerdictAction};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use k8s_openapi::jiff::{Timestamp, Unit};
-use tokio::time::sleep;
+use k8s_openapi::jiff::Timestamp;
 
 use crate::args::Verdict;
+use crate::clock;
 use crate::cluster::Cluster;
 use crate::exit::Exit;
 use crate::identity;
@@ -19,7 +17,7 @@ pub async fn run(options: &Verdict, printer: &Printer) -> anyhow::Result<Exit> {
     let cluster = Cluster::open(&options.cluster).await?;
     let me = identity::of(&cluster, &options.identity).await?.spiffe_id;
     let namespace = options.binding.namespace.as_deref().unwrap_or_else(|| cluster.namespace());
-    let now = Timestamp::now().round(Unit::Second)?.min(Timestamp::now());
+    let now = clock::now();
     let judge = |binding: &HatBinding| {
         identity::must_not_be_wearer(&me, binding, "judge")?;
         let mut spec = binding.spec.clone();
@@ -35,7 +33,9 @@ pub async fn run(options: &Verdict, printer: &Printer) -> anyhow::Result<Exit> {
         Ok(Some(spec))
     };
     let judged = cluster.update_binding(namespace, &options.binding.name, judge).await?;
-    sleep(until_effective(&judged, &me)).await;
+    if let Some(time) = effective_at(&judged, &me) {
+        clock::sleep_until(time).await;
+    }
     cluster.schedule()?;
     let (who, hat) = (wearer::short(&judged.spec.wearer.spiffe_id), &judged.spec.hat);
     let effect = match options.action.0 {
@@ -50,7 +50,6 @@ pub async fn run(options: &Verdict, printer: &Printer) -> anyhow::Result<Exit> {
 }
 
 /// A second verdict within the same second is dated one second ahead.
-fn until_effective(judged: &HatBinding, me: &str) -> Duration {
-    let own = judged.spec.verdicts.iter().filter(|verdict| verdict.by == me).map(|verdict| verdict.at.0).max();
-    own.and_then(|at| Duration::try_from(at.duration_since(Timestamp::now())).ok()).unwrap_or_default()
+fn effective_at(judged: &HatBinding, me: &str) -> Option<Timestamp> {
+    judged.spec.verdicts.iter().filter(|verdict| verdict.by == me).map(|verdict| verdict.at.0).max()
 }

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::jiff::{Timestamp, Unit};
+use k8s_openapi::jiff::Unit;
 use serde_json::json;
 
 use super::list::full_name;
 use crate::args::Format;
+use crate::clock;
 use crate::cluster::kind::Kind;
 use crate::cluster::watch::{Change, Watch};
 use crate::errors;
@@ -110,7 +111,7 @@ impl<K: Kind, V: WatchView<K>> Watcher<'_, K, V> {
     }
 
     fn line(&self, key: &str, text: &str) -> anyhow::Result<()> {
-        let now = Timestamp::now().round(Unit::Second)?;
+        let now = clock::now().round(Unit::Second)?;
         let (now, key) = (paint(style::DIM, &now.to_string()), paint(style::HEADING, key));
         Ok(self.printer.data(&format!("{now}  {key}  {text}\n"))?)
     }

@@ -14,6 +14,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::args::{Format, Why};
+use crate::clock;
 use crate::cluster::Cluster;
 use crate::cluster::folder::Folder;
 use crate::cluster::kind::Kind;
@@ -176,14 +177,14 @@ impl Answer {
             let lines: String = texts.iter().map(|text| indented(text, 2, width)).collect();
             format!("{}\n{lines}", paint(style::HEADING, title))
         };
-        let cosigners = bindings::cosigners(binding, Timestamp::now());
+        let cosigners = bindings::cosigners(binding, clock::now());
         if !cosigners.is_empty() {
             sections.push(section("Co-signed by", &cosigners));
         }
         let mut conditions = Table::new(["CONDITION", "STATUS", "SINCE", "REASON"].map(Column::text));
         for condition in &self.conditions {
             let style = if condition.status == "True" { style::SUCCESS } else { style::WARNING };
-            let since = age::between(condition.last_transition_time.0, Timestamp::now());
+            let since = age::between(condition.last_transition_time.0, clock::now());
             conditions.row([
                 Cell::plain(&condition.type_),
                 Cell::new(&condition.status, style),
@@ -212,7 +213,7 @@ impl Answer {
     fn heading(&self, binding: &HatBinding, width: Option<usize>) -> String {
         let name = paint(style::HEADING, &self.binding);
         let phase = paint(bindings::style_of(self.phase), self.phase.as_str());
-        let now = Timestamp::now();
+        let now = clock::now();
         let state = self.state(binding, now);
         let obstacles: String = self.obstacles.iter().map(|held| indented(&held.message, 2, width)).collect();
         let why = match &self.held {

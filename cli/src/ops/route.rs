@@ -15,6 +15,7 @@ use nix::unistd::{Uid, User};
 
 use super::ssh::{self, Relay};
 use crate::args::OpTarget;
+use crate::clock;
 use crate::errors::CommandError;
 
 pub struct Route {
@@ -36,6 +37,7 @@ impl Route {
     }
 
     pub async fn open(target: &OpTarget) -> Result<Self> {
+        clock::must_be_real("a machine that takes orders")?;
         let (Some(destination), Some(machine)) = (ssh::destination(target)?, target.on.clone()) else {
             return Ok(Self::local(super::config()?.ok_or_else(super::takes_no_orders)?));
         };

@@ -3,10 +3,10 @@
 use hatrack_ops::line::{Decision, Entry, Event, Outcome};
 use hatrack_ops::protocol::{Held, Progress, Status};
 use hatrack_ops::values::{Id, Words, list};
-use jiff::Timestamp;
 
 use super::age;
 use super::table::{Cell, Column, Table, clean};
+use crate::clock;
 use crate::output::{lines, style};
 
 /// As much of an id as a person needs.
@@ -83,7 +83,7 @@ pub fn held(requests: &[Held]) -> Table {
         Column::text("HELD-BECAUSE").cut_to(16),
         Column::text("ASKER-SAYS").cut_to(16).free(),
     ]);
-    let now = Timestamp::now();
+    let now = clock::now();
     for Held { id, scope, asker, why, note, since, .. } in requests {
         let age = age::between(now.min(*since), now);
         table
@@ -96,7 +96,7 @@ pub fn held(requests: &[Held]) -> Table {
 pub fn to_sign(status: &Status, held: &Held, since: &[Entry], width: Option<usize>) -> String {
     let facts = [
         format!("{} on {} in {}", held.scope, status.machine, status.workspace),
-        format!("  asked by      {}, {}", clean(&held.asker), age::ago(held.since, Timestamp::now())),
+        format!("  asked by      {}, {}", clean(&held.asker), age::ago(held.since, clock::now())),
         format!("  who says      {:?}", held.why.as_str()),
         format!("  held because  {}", text(held.note.as_ref())),
         format!("  machine       {}", activity(status)),

@@ -11,6 +11,7 @@ use k8s_openapi::jiff::Timestamp;
 
 use super::last_known::LastKnown;
 use super::{bindings, changes, proposals, transitions};
+use crate::clock;
 use crate::cluster::copies::Copies;
 use crate::cluster::kind::Kind;
 use crate::cluster::snapshot::Snapshot;
@@ -126,7 +127,7 @@ impl Pictured for HatBinding {
 
     /// Only new requests, because the other changes have records.
     fn describe(old: Option<&Self>, new: Option<&Self>) -> String {
-        new.filter(|_| old.is_none()).map(|new| bindings::appeared(new, Timestamp::now())).unwrap_or_default()
+        new.filter(|_| old.is_none()).map(|new| bindings::appeared(new, clock::now())).unwrap_or_default()
     }
 }
 

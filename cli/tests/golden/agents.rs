@@ -5,10 +5,10 @@ use serde_json::{Value, json};
 
 use crate::assert_golden;
 use crate::golden::society::{policy, write};
-use crate::golden::transcript::Session;
+use crate::golden::transcript::{START, Session};
 
 fn hours_ago(hours: i64) -> Timestamp {
-    Timestamp::now() - SignedDuration::from_hours(hours)
+    START - SignedDuration::from_hours(hours)
 }
 
 fn lab() -> Session {

@@ -3,12 +3,13 @@
 use std::process::Stdio;
 
 use crate::assert_golden;
-use crate::golden::transcript::Session;
+use crate::golden::transcript::{Session, no_adb_server};
 
 #[test]
 fn this_machine_is_discovered() {
     let session = Session::new();
-    let output = session.command("discover -o json --deadline 2").output().unwrap();
+    let (_socket, adb) = no_adb_server();
+    let output = session.command(&format!("discover -o json --deadline 2 {adb}")).output().unwrap();
     assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
     let document: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(document["schema"], "hatrack.discover/v1");
@@ -98,7 +99,7 @@ fn registering_an_unchanged_machine_writes_nothing() {
     session.machine("server-8gpu").run("register --root machine --cluster lab --name gpu-1");
     let file = session.folder().join("lab/clusternodes/gpu-1.yaml");
     let first = std::fs::read_to_string(&file).unwrap();
-    session.run("register --root machine --cluster lab --name gpu-1");
+    session.advance("1h").run("register --root machine --cluster lab --name gpu-1");
     assert_eq!(std::fs::read_to_string(&file).unwrap(), first);
 }
 

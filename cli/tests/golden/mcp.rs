@@ -99,9 +99,8 @@ async fn both_protocol_versions_show_the_cluster() {
         assert!(!failed && text.contains(&nodes));
         texts.push(text);
     }
-    assert_eq!(texts[0].lines().count(), texts[1].lines().count());
-    let times = [(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ", "[TIME]"), (r"\b\d\d:\d\d:\d\d\b", "[TIME]")];
-    insta::with_settings!({ omit_expression => true, prepend_module_to_snapshot => false, snapshot_path => "snapshots", filters => times }, {
+    assert_eq!(texts[0], texts[1]);
+    insta::with_settings!({ omit_expression => true, prepend_module_to_snapshot => false, snapshot_path => "snapshots" }, {
         insta::assert_snapshot!("mcp-resources", texts[1]);
     });
 }

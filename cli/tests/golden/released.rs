@@ -3,7 +3,6 @@
 use std::fs;
 use std::path::Path;
 
-use hatrack_fixtures::faketime;
 use hatrack_fixtures::released::{self, must_have};
 use serde_json::Value;
 
@@ -12,7 +11,7 @@ use crate::golden::transcript::Session;
 const HATRACK: &str = env!("CARGO_BIN_EXE_hatrack");
 
 /// Shortly after the release wrote the folder, so that no term has ended.
-const NOW: &str = "2026-12-18 16:45:00";
+const NOW: &str = "2026-12-18T16:45:00Z";
 
 /// Commands that print objects, with their exit codes. The whole output must match.
 const OBJECTS: [(&str, i32); 4] = [("nodes", 0), ("hats", 0), ("bindings", 0), ("phones workbench", 0)];
@@ -54,7 +53,7 @@ fn released_commands_and_options_still_exist() {
 #[test]
 fn a_released_folder_is_read_with_the_same_output() {
     let mut session = Session::new();
-    session.set("LD_PRELOAD", faketime::library().to_str().unwrap()).set("FAKETIME", NOW).set("TZ", "UTC");
+    session.set_clock(NOW.parse().unwrap());
     copy(&released::file("cluster"), &session.folder().join("lab"));
     for (line, code) in OBJECTS {
         let name = line.split(' ').next().unwrap();

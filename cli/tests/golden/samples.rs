@@ -3,12 +3,14 @@
 use std::path::Path;
 
 use hatrack_api::ClusterNode;
-use k8s_openapi::jiff::{SignedDuration, Timestamp};
+use k8s_openapi::jiff::SignedDuration;
 use serde_json::{Value, json};
 
-/// The creation time for an age. Use half a unit more than the age in the snapshot, so that it stays the same.
+use super::transcript::START;
+
+/// The creation time for an age.
 fn created(ago: SignedDuration) -> String {
-    Timestamp::now().checked_sub(ago).unwrap().to_string()
+    (START - ago).to_string()
 }
 
 fn condition(kind: &str, status: &str, reason: &str, message: &str) -> Value {

@@ -1,16 +1,16 @@
 //! Sample hats and bindings.
 
 use std::path::Path;
-use std::sync::LazyLock;
 
-use k8s_openapi::jiff::{SignedDuration, Timestamp};
+use k8s_openapi::jiff::SignedDuration;
 use serde_json::{Value, json};
 
 use super::samples;
+use super::transcript::START;
 
 const VERSION: &str = "society.zeta.io/v1alpha1";
 
-/// A time some hours and 30 minutes ago, so that the age in hours does not change during a test.
+/// A time some hours and 30 minutes ago.
 fn before(hours: i64) -> String {
     minutes_before(60 * hours + 30)
 }
@@ -21,10 +21,7 @@ fn after(hours: i64) -> String {
 }
 
 pub fn minutes_before(minutes: i64) -> String {
-    // Lists are sorted by these times, so equal ones must stay equal when a second passes.
-    static NOW: LazyLock<Timestamp> = LazyLock::new(Timestamp::now);
-    let time = NOW.checked_sub(SignedDuration::from_mins(minutes)).unwrap();
-    Timestamp::from_second(time.as_second()).unwrap().to_string()
+    (START - SignedDuration::from_mins(minutes)).to_string()
 }
 
 pub fn spiffe(account: &str) -> String {

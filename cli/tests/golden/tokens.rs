@@ -13,15 +13,9 @@ fn tokens_need_a_kubernetes_cluster_with_a_ca_certificate() {
     session.set("HATRACK_CLUSTER", "lab").run("token list");
     assert_golden!("tokens-of-a-folder", session);
 
-    let mut session = Session::new();
+    let mut session = Session::with_real_clock();
     session.run("token list");
-    let kubeconfig = "\
-clusters: [{name: a, cluster: {server: 'https://10.0.0.1:6443'}}]
-users: [{name: a, user: {token: a}}]
-contexts: [{name: a, context: {cluster: a, user: a}}]
-current-context: a
-";
-    session.file("kubeconfig", kubeconfig).set("KUBECONFIG", "kubeconfig");
+    let _server = session.silent_api_server();
     session.run("token create phones-1 --class phone-orchestrator --output-file token");
     assert!(!session.folder().join("token").exists());
     assert_golden!("tokens-without-authority", session);

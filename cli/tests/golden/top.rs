@@ -1,26 +1,25 @@
 //! `hatrack top` on a pseudo-terminal, which `script` of util-linux provides, and in a pipe.
 
 use std::io::{BufRead, BufReader, Read, Write};
-use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-use tempfile::TempDir;
-
 use crate::golden::samples;
+use crate::golden::transcript::Session;
 
 const HATRACK: &str = env!("CARGO_BIN_EXE_hatrack");
 
-fn lab() -> TempDir {
-    let folder = tempfile::tempdir().unwrap();
-    samples::write(&samples::three(), &folder.path().join("lab"));
-    folder
+fn lab() -> Session {
+    let session = Session::new();
+    samples::write(&samples::three(), &session.folder().join("lab"));
+    session
 }
 
-fn start(folder: &Path, program: &str, arguments: &[&str]) -> Child {
+fn start(session: &Session, program: &str, arguments: &[&str]) -> Child {
     let mut command = Command::new(program);
     command
         .args(arguments)
-        .current_dir(folder)
+        .current_dir(session.folder())
+        .envs(session.command("").get_envs().filter_map(|(name, value)| Some((name, value?))))
         .env("TERM", "xterm")
         .env_remove("NO_COLOR")
         .env_remove("HATRACK_CLUSTER");
@@ -43,10 +42,10 @@ fn the_terminal_is_usable_after_q_and_ctrl_c() {
     if !hatrack_fixtures::has(&["script"]) {
         return;
     }
-    let folder = lab();
+    let session = lab();
     for key in ["q", "\u{3}"] {
         let line = format!("stty rows 24 cols 80; '{HATRACK}' top --cluster lab; echo ended $?; stty -a");
-        let mut process = start(folder.path(), "script", &["-qec", &line, "/dev/null"]);
+        let mut process = start(&session, "script", &["-qec", &line, "/dev/null"]);
         let mut output = process.stdout.take().unwrap();
         let shown = read_until(&mut output, "phones-1");
         assert!(shown.contains("\u{1b}[?1049h") && shown.contains("NODES"), "{shown}");
@@ -59,14 +58,14 @@ fn the_terminal_is_usable_after_q_and_ctrl_c() {
 
 #[test]
 fn a_pipe_gets_a_summary_and_a_line_for_each_change() {
-    let folder = lab();
-    let mut process = start(folder.path(), HATRACK, &["top", "--cluster", "lab"]);
+    let session = lab();
+    let mut process = start(&session, HATRACK, &["top", "--cluster", "lab"]);
     let mut lines = BufReader::new(process.stdout.take().unwrap()).lines().map(Result::unwrap);
     let summary = lines.next().unwrap();
     assert!(summary.starts_with("lab   LIVE ") && summary.contains("2/3 nodes ready"), "{summary}");
     let mut nodes = samples::three();
     nodes[0]["spec"]["unschedulable"] = true.into();
-    samples::write(&nodes[..1], &folder.path().join("lab"));
+    samples::write(&nodes[..1], &session.folder().join("lab"));
     let change = lines.next().unwrap();
     assert!(change.ends_with("  gpu-1  Ready -> Ready,Cordoned"), "{change}");
     process.kill().unwrap();

@@ -1,23 +1,56 @@
 //! Runs `hatrack` and records the output.
 
 use std::fmt::Write;
+use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use jiff::{SignedDuration, Timestamp};
+use serde_json::json;
 use tempfile::TempDir;
+use tokio::net::TcpSocket;
+
+/// The time at which every session starts: 2026-02-03T12:00:00Z.
+pub const START: Timestamp = Timestamp::constant(1_770_120_000, 0);
 
 /// A temporary folder for commands, and the transcript of their output.
 pub struct Session {
     folder: TempDir,
     environment: Vec<(String, String)>,
     transcript: String,
+    /// The file that sets the clock of the commands, and its time.
+    clock: Option<(TempDir, Timestamp)>,
 }
 
 impl Session {
-    /// Starts with an empty folder, and without a cluster.
+    /// Starts with an empty folder, and without a cluster. The clock stands at [`START`].
     pub fn new() -> Self {
         let folder = tempfile::tempdir().unwrap();
-        Self { folder, environment: Vec::new(), transcript: String::new() }
+        let clock = Some((tempfile::tempdir().unwrap(), START));
+        let mut session = Self { folder, environment: Vec::new(), transcript: String::new(), clock };
+        session.set_clock(START);
+        session
+    }
+
+    /// Starts with the system's clock, which Kubernetes and `hatrack op` need.
+    pub fn with_real_clock() -> Self {
+        Self { clock: None, ..Self::new() }
+    }
+
+    /// Sets the clock, also of the commands that are running.
+    pub fn set_clock(&mut self, time: Timestamp) -> &mut Self {
+        let (folder, now) = self.clock.as_mut().unwrap();
+        *now = time;
+        // Renamed into place, so that no command starts with half of it.
+        std::fs::write(folder.path().join("new"), time.to_string()).unwrap();
+        std::fs::rename(folder.path().join("new"), folder.path().join("clock")).unwrap();
+        self
+    }
+
+    /// Advances the clock by a duration such as `90s`, and notes that in the transcript.
+    pub fn advance(&mut self, duration: &str) -> &mut Self {
+        let time = self.clock.as_ref().unwrap().1 + duration.parse::<SignedDuration>().unwrap();
+        self.set_clock(time).note(&format!("{duration} later"))
     }
 
     /// The working directory of the commands.
@@ -40,6 +73,19 @@ impl Session {
         _ = std::fs::remove_file(&link);
         std::os::unix::fs::symlink(fixture.path(), link).unwrap();
         self
+    }
+
+    /// Sets a kubeconfig without a CA certificate, whose server never answers.
+    pub fn silent_api_server(&mut self) -> TcpListener {
+        let server = TcpListener::bind("127.0.0.1:0").unwrap();
+        let kubeconfig = json!({
+            "clusters": [{"name": "a", "cluster": {"server": format!("https://{}", server.local_addr().unwrap())}}],
+            "users": [{"name": "a", "user": {"token": "a"}}],
+            "contexts": [{"name": "a", "context": {"cluster": "a", "user": "a"}}],
+            "current-context": "a",
+        });
+        self.file("kubeconfig", &kubeconfig.to_string()).set("KUBECONFIG", "kubeconfig");
+        server
     }
 
     /// Writes a file.
@@ -86,6 +132,8 @@ impl Session {
             .env_clear()
             .env("HOME", self.folder())
             .env("TMPDIR", self.folder())
+            .env("TZ", "UTC")
+            .envs(self.clock.iter().map(|(folder, _)| ("HATRACK_CLOCK", folder.path().join("clock"))))
             .envs(self.environment.clone())
             .stdin(Stdio::null());
         command
@@ -95,22 +143,26 @@ impl Session {
         self.transcript.trim_end()
     }
 
-    /// Makes escape sequences visible, and replaces everything that differs between runs.
+    /// Makes escape sequences visible, and replaces random names.
     fn redacted(&self, text: &str) -> String {
         let text = text.replace(&self.folder().display().to_string(), "[FOLDER]").replace('\u{1b}', "␛");
         let differing = [
-            (r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z", "[TIME]"),
             (r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", "[UUID]"),
             (r"hatrack-[A-Za-z0-9]{6}\b", "hatrack-[RANDOM]"),
-            // Keeps the width of table columns.
-            (r"  \d\ds\b", "   0s"),
-            (r"\b\d{1,2}s\b", "0s"),
         ];
         differing.iter().fold(text, |text, (pattern, name)| {
             let pattern = regex::RegexBuilder::new(pattern).multi_line(true).build().unwrap();
             pattern.replace_all(&text, *name).into_owned()
         })
     }
+}
+
+/// An address at which no adb server listens while the socket exists. Commands that read this machine would ask its own adb server.
+pub fn no_adb_server() -> (TcpSocket, String) {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let option = format!("--adb-server {}", socket.local_addr().unwrap());
+    (socket, option)
 }
 
 /// Compares the transcript of a session with a snapshot.

@@ -1,13 +1,13 @@
 //! Requests for hats in a folder-based cluster, from `wear` to `release`.
 
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, read_to_string};
 use std::process::{Child, Command, Stdio};
 
 use serde_json::{Value, json};
 
 use crate::assert_golden;
 use crate::golden::society::{self, hat, policy};
-use crate::golden::transcript::Session;
+use crate::golden::transcript::{Session, no_adb_server};
 
 fn with(hats: &[Value]) -> Session {
     let mut session = Session::new();
@@ -29,6 +29,11 @@ fn ended(child: Child) -> (i32, String, String) {
     (output.status.code().unwrap(), text(output.stdout), text(output.stderr))
 }
 
+/// Reads lines until one contains the words.
+fn read_until(output: &mut impl BufRead, words: &str) {
+    assert!(output.lines().any(|line| line.unwrap().contains(words)), "the output ended without {words:?}");
+}
+
 fn bindings(session: &Session) -> String {
     String::from_utf8(session.command("bindings --cluster lab -o name").output().unwrap().stdout).unwrap()
 }
@@ -37,9 +42,13 @@ fn bindings(session: &Session) -> String {
 fn a_hat_is_requested_worn_and_released() {
     let mut session = with(&[hat("plain", json!({"termSeconds": 30_000, "maxWearers": 1}))]);
     session.run("wear plain --cluster lab --name mine --as-service-account farm/ci");
-    session.note("the same request").run("wear plain --cluster lab --as-service-account farm/ci");
+    session.advance("10s").note("the same request").run("wear plain --cluster lab --as-service-account farm/ci");
     session.note("a second request waits").run("wear plain --cluster lab --name theirs --as-service-account farm/dan");
-    session.run("why theirs --cluster lab").run("release mine --cluster lab").run("bindings --cluster lab");
+    session
+        .advance("5m")
+        .run("why theirs --cluster lab")
+        .run("release mine --cluster lab")
+        .run("bindings --cluster lab");
     session.run("release mine --cluster lab").run("schedule --cluster lab");
     assert_golden!("wear", session);
 }
@@ -60,13 +69,19 @@ fn others_co_sign_and_judge() {
     let mut session = with(&[hat("gated", gated)]);
     session.run("wear gated --cluster lab --name mine --as-service-account farm/ci");
     session.run("cosign mine --cluster lab --as-service-account farm/ci");
-    session.set("USER", "ada").run("cosign mine --cluster lab --attestation reviewed").run("cosign mine --cluster lab");
-    session.set("USER", "bob").run("cosign mine --cluster lab").run("bindings --cluster lab");
-    session.run("verdict mine probation --cluster lab --reason careless").run("bindings --cluster lab");
-    session.run("verdict mine restore --cluster lab").run("bindings --cluster lab");
+    session
+        .advance("9s")
+        .set("USER", "ada")
+        .run("cosign mine --cluster lab --attestation reviewed")
+        .run("cosign mine --cluster lab");
+    session.advance("1m").set("USER", "bob").run("cosign mine --cluster lab").run("bindings --cluster lab");
+    session.advance("1h").run("verdict mine probation --cluster lab --reason careless").run("bindings --cluster lab");
+    session.advance("1h").run("verdict mine restore --cluster lab").run("bindings --cluster lab");
     session.run("verdict mine revoke --cluster lab --as-service-account farm/ci");
     session
+        .advance("1h")
         .run("verdict mine revoke --cluster lab --reason again")
+        .advance("30s")
         .run("bindings --cluster lab")
         .run("why mine --cluster lab");
     assert_golden!("judged", session);
@@ -95,7 +110,7 @@ fn a_manifest_written_by_hand_is_scheduled() {
 #[test]
 fn the_hat_is_worn_while_the_command_runs() {
     let session = with(&[hat("plain", json!({"termSeconds": 30_000}))]);
-    let script = "env | grep ^HATRACK_ | cut -d= -f1 | sort; exit 7";
+    let script = "env -u HATRACK_CLOCK | grep ^HATRACK_ | cut -d= -f1 | sort; exit 7";
     let line = "wear plain --cluster lab --as-service-account farm/ci --";
     let (code, out, err) = ended(command(&session, line, &["sh", "-c", script]).spawn().unwrap());
     assert_eq!(
@@ -109,12 +124,46 @@ fn the_hat_is_worn_while_the_command_runs() {
 
 #[test]
 fn the_command_is_stopped_when_the_hat_ends() {
-    let session = with(&[hat("short", json!({"termSeconds": 2, "succession": {"policy": "None"}}))]);
+    let mut session = with(&[hat("short", json!({"termSeconds": 3600, "succession": {"policy": "None"}}))]);
     let script = "trap 'echo asked; exit 3' TERM; echo on; while :; do sleep 0.1; done";
     let line = "wear short --cluster lab --as-service-account farm/ci --";
-    let (code, out, err) = ended(command(&session, line, &["sh", "-c", script]).spawn().unwrap());
-    assert_eq!((code, out.as_str()), (3, "on\nasked\n"), "{err}");
-    assert!(err.contains("stopping the command"), "{err}");
+    let mut child = command(&session, line, &["sh", "-c", script]).spawn().unwrap();
+    let mut out = BufReader::new(child.stdout.take().unwrap());
+    read_until(&mut out, "on");
+    session.advance("1h");
+    let (code, _, err) = ended(child);
+    assert_eq!((code, read_to_string(out).unwrap().as_str()), (3, "asked\n"), "{err}");
+    assert!(err.contains("the term of short has ended: stopping the command"), "{err}");
+}
+
+#[test]
+fn a_watching_scheduler_ends_a_term_when_it_is_due() {
+    let mut session = with(&[hat("short", json!({"termSeconds": 3600, "succession": {"policy": "None"}}))]);
+    session.run("wear short --cluster lab --as-service-account farm/ci");
+    let mut child = command(&session, "schedule --cluster lab --watch", &[]).spawn().unwrap();
+    session.advance("1h");
+    read_until(&mut BufReader::new(child.stdout.as_mut().unwrap()), "Expired");
+    child.kill().unwrap();
+    child.wait().unwrap();
+}
+
+#[test]
+fn a_second_verdict_in_one_second_takes_effect_in_the_next() {
+    let mut session = with(&[hat("plain", json!({}))]);
+    session.run("wear plain --cluster lab --name mine --as-service-account farm/ci");
+    session.set("USER", "bob").run("verdict mine probation --cluster lab");
+    let child = command(&session, "verdict mine restore --cluster lab", &[]).spawn().unwrap();
+    let file = session.folder().join("lab/hatbindings/default/mine.yaml");
+    let manifest = || std::fs::read_to_string(&file).unwrap();
+    let is_written = |_| {
+        std::thread::sleep(std::time::Duration::from_millis(20));
+        manifest().contains("Restore")
+    };
+    assert!((0..6000).any(is_written), "{}", manifest());
+    assert!(manifest().contains("12:00:01Z") && manifest().contains("phase: Probation"), "{}", manifest());
+    session.advance("1s");
+    assert_eq!(ended(child).0, 0);
+    assert!(manifest().contains("phase: Active"), "{}", manifest());
 }
 
 #[test]
@@ -123,10 +172,8 @@ fn a_command_that_ignores_sigterm_is_killed() {
     let script = "trap '' TERM; echo on; while :; do sleep 0.1; done";
     let line = "wear plain --cluster lab --name mine --stop-timeout 0.5 --as-service-account farm/ci --";
     let mut child = command(&session, line, &["sh", "-c", script]).spawn().unwrap();
-    let mut first = String::new();
     let mut out = BufReader::new(child.stdout.take().unwrap());
-    out.read_line(&mut first).unwrap();
-    assert_eq!(first, "on\n");
+    read_until(&mut out, "on");
     assert!(session.command("release mine --cluster lab").status().unwrap().success());
     let (code, _, err) = ended(child);
     assert_eq!(code, 137, "{err}");
@@ -135,14 +182,14 @@ fn a_command_that_ignores_sigterm_is_killed() {
 
 #[test]
 fn a_request_that_times_out_is_withdrawn() {
-    let session = with(&[hat("gated", json!({"throttles": {"quorumGated": true}}))]);
-    let line = "wear gated --cluster lab --timeout 1s --as-service-account farm/ci -- true";
-    let (code, _, err) = ended(command(&session, line, &[]).spawn().unwrap());
-    assert_eq!(code, 1, "{err}");
-    assert!(
-        err.contains("waiting for gated: 0 of 3 co-signers") && err.contains("timed out waiting for gated"),
-        "{err}"
-    );
+    let mut session = with(&[hat("gated", json!({"throttles": {"quorumGated": true}}))]);
+    let line = "wear gated --cluster lab --timeout 10m --as-service-account farm/ci -- true";
+    let mut child = command(&session, line, &[]).spawn().unwrap();
+    let mut err = BufReader::new(child.stderr.take().unwrap());
+    read_until(&mut err, "waiting for gated: 0 of 3 co-signers");
+    session.advance("10m");
+    read_until(&mut err, "timed out waiting for gated");
+    assert_eq!(ended(child).0, 1);
     assert_eq!(bindings(&session), "", "the request is withdrawn");
 }
 
@@ -153,9 +200,12 @@ fn a_released_hat_is_stopping_until_its_command_ends() {
         "builder",
         json!({"description": machine, "maxWearers": 1, "requirements": {"node": ["node.cpu.threads >= 1"]}}),
     )]);
-    assert!(session.command("register --cluster lab --name here --deadline 1").status().unwrap().success());
+    let (_socket, adb) = no_adb_server();
+    assert!(
+        session.command(&format!("register --cluster lab --name here --deadline 1 {adb}")).status().unwrap().success()
+    );
     let script = "trap '' TERM; echo $HATRACK_NODE; read -r _";
-    let line = "wear builder --cluster lab --name mine --as-service-account farm/ci --";
+    let line = "wear builder --cluster lab --name mine --stop-timeout 600 --as-service-account farm/ci --";
     let mut child = command(&session, line, &["sh", "-c", script]).stdin(Stdio::piped()).spawn().unwrap();
     let mut first = String::new();
     let mut out = BufReader::new(child.stdout.take().unwrap());

@@ -3,11 +3,10 @@
 //! Hats count as stopped immediately, except for those that a `hatrack wear HAT -- COMMAND` still wears. There is no RBAC, so no authority is
 //! granted.
 
-use std::time::Duration;
-
 use hatrack_api::hat_binding::FINALIZER;
 use hatrack_api::{ClusterNode, Hat, HatBinding, HatPolicy, HatSwap};
 use hatrack_hats::{Action, Moment, decide};
+use jiff::Timestamp;
 use kube::ResourceExt;
 
 use super::writing::Writer;
@@ -23,8 +22,8 @@ const MAX_ROUNDS: usize = 64;
 pub struct Pass {
     /// The transitions, in order.
     pub records: Vec<HatSwap>,
-    /// Time until the next transition is due.
-    pub wait: Option<Duration>,
+    /// When the next transition is due.
+    pub due: Option<Timestamp>,
 }
 
 impl Folder {
@@ -37,7 +36,7 @@ impl Folder {
             let now = snapshot::now();
             self.report_hats(&writer, now)?;
             let plan = decide(&self.snapshot()?.world(now), now);
-            pass.wait = plan.wake_at.map(|at| at.steady.saturating_sub(now.steady));
+            pass.due = plan.wake_at.map(|at| now.after(at.steady.saturating_sub(now.steady)).wall);
             let mut changed = false;
             for action in &plan.actions {
                 changed |= self.apply(&writer, action, &mut pass)?;

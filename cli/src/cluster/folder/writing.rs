@@ -5,7 +5,6 @@ use std::io::{self, Write};
 use std::path::Path;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kube::core::object::HasSpec;
 use uuid::Uuid;
@@ -13,6 +12,7 @@ use uuid::Uuid;
 use super::Folder;
 use super::error::{Error, failed};
 use super::reading::admit;
+use crate::clock;
 use crate::cluster::kind::Kind;
 
 /// Exclusive write access to a folder, until it is dropped.
@@ -43,7 +43,7 @@ impl Writer<'_> {
     pub fn put<K: Kind>(&self, old: Option<&K>, mut new: K) -> Result<K, Error> {
         let generation = old.map_or(1, |old| generation(old, &new));
         let metadata = new.meta_mut();
-        metadata.creation_timestamp.get_or_insert_with(|| Time(Timestamp::now()));
+        metadata.creation_timestamp.get_or_insert_with(|| Time(clock::now()));
         metadata.uid.get_or_insert_with(|| Uuid::new_v4().to_string());
         metadata.generation = Some(generation);
         admit(&new, old)?;
@@ -61,7 +61,7 @@ impl Writer<'_> {
             return self.remove(object);
         }
         let mut marked = object.clone();
-        marked.meta_mut().deletion_timestamp.get_or_insert_with(|| Time(Timestamp::now()));
+        marked.meta_mut().deletion_timestamp.get_or_insert_with(|| Time(clock::now()));
         self.put(Some(object), marked).map(drop)
     }
 

@@ -6,12 +6,12 @@ use hatrack_api::pheromone::{PheromoneSpec, default_half_life, default_intensity
 use hatrack_api::proposal::default_ttl;
 use hatrack_api::umwelt::includes;
 use hatrack_api::{Agent, Hat, HatBinding, Umwelt};
-use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use serde_json::Value;
 
 use super::tools::{Propose, Signal};
 use crate::args::IdentityOptions;
+use crate::clock;
 use crate::cluster::Cluster;
 use crate::cluster::kind::Kind;
 use crate::cluster::request::HatRequest;
@@ -37,7 +37,7 @@ pub async fn why(cluster: &Cluster, key: &str) -> anyhow::Result<String> {
 pub async fn whoami(cluster: &Cluster) -> anyhow::Result<String> {
     let me = me(cluster).await?;
     let mut text = format!("you are {} ({})\n", wearer::short(&me.spiffe_id), me.spiffe_id);
-    let now = Timestamp::now();
+    let now = clock::now();
     for binding in cluster.bindings(None).await?.iter().filter(|binding| is_live(binding, &me)) {
         let status = binding.status.clone().unwrap_or_default();
         let state = [status.phase.to_string(), bindings::until(&status, now)].join(" ");
@@ -61,7 +61,7 @@ pub async fn wear(cluster: &Cluster, hat: &str) -> anyhow::Result<String> {
     let request =
         HatRequest { namespace, name: None, hat: hat.to_owned(), spiffe_id: me.spiffe_id, account: me.account };
     let (binding, _) = wear::ask(cluster, &request).await?;
-    let why = bindings::why(&binding, Timestamp::now());
+    let why = bindings::why(&binding, clock::now());
     let why = if why.is_empty() { why } else { format!(": {:?}", cut(&why)) };
     Ok(format!("{} is {}{why}", binding.key(), bindings::phase(&binding)))
 }

@@ -5,7 +5,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::Context;
-use k8s_openapi::jiff::Timestamp;
 use rmcp::model::{
     CacheScope, CallToolRequestParams, CallToolResponse, CallToolResult, ContentBlock, Implementation,
     ListResourceTemplatesResult, ListResourcesResult, ListToolsResult, PaginatedRequestParams,
@@ -22,6 +21,7 @@ use tokio::task::AbortHandle;
 
 use super::answers;
 use super::tools::{self, Look, Nothing, OneBinding, Wear};
+use crate::clock;
 use crate::cluster::Cluster;
 use crate::live::{Live, lock};
 use crate::view::picture::Picture;
@@ -89,7 +89,7 @@ impl Server {
             Resource::Society(Panel::Signals, _) => self.account.get_or_try_init(|| ask).await?.as_deref(),
             _ => None,
         };
-        Ok(resources::text(&lock(&self.picture), resource, contains, reader, Timestamp::now()))
+        Ok(resources::text(&lock(&self.picture), resource, contains, reader, clock::now()))
     }
 
     async fn call(&self, name: &str, arguments: Value) -> anyhow::Result<String> {

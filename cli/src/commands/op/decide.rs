@@ -6,10 +6,10 @@ use anyhow::Result;
 use hatrack_ops::protocol::{Held, Progress, Reply, Status};
 use hatrack_ops::token::{Claims, Kind, LIFETIME};
 use hatrack_ops::values::{Id, Name, Scope, Words, list};
-use jiff::Timestamp;
 
 use super::{on, outcome};
 use crate::args::{AskOp, OpTarget, RefuseOp, SignOp};
+use crate::clock;
 use crate::errors::CommandError;
 use crate::exit::Exit;
 use crate::ops::route::Route;
@@ -74,7 +74,7 @@ pub async fn refuse(target: &OpTarget, options: &RefuseOp, printer: &Printer) ->
 }
 
 fn claims(status: &Status, id: &Id, scope: &Scope, why: &Words) -> Claims {
-    let now = Timestamp::now().as_second();
+    let now = clock::now().as_second();
     Claims {
         aud: status.workspace.clone(),
         sub: status.machine.clone(),

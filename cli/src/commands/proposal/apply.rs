@@ -7,11 +7,11 @@ use anyhow::Context;
 use hatrack_api::proposal::{Proposal, ProposalResult};
 use hatrack_society::change::{self, Step};
 use hatrack_society::status_message;
-use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use tokio::time::timeout;
 
 use crate::args::ApplyProposals;
+use crate::clock;
 use crate::cluster::kind::Kind;
 use crate::cluster::kubernetes::{self, Kubernetes};
 use crate::cluster::{Cluster, MAX_ATTEMPTS};
@@ -78,7 +78,7 @@ impl Applier<'_> {
     /// Changes to one target are made in the order of their approval.
     async fn pass(&self) -> anyhow::Result<Pass> {
         let mut approved = self.kubernetes.approved_proposals(self.namespace).await?;
-        approved.retain(|proposal| change::is_outstanding(proposal, Timestamp::now()));
+        approved.retain(|proposal| change::is_outstanding(proposal, clock::now()));
         approved.sort_by_key(|proposal| {
             // Times have whole seconds. Within one, the versions give the order.
             let status = proposal.status.clone().unwrap_or_default();
@@ -167,7 +167,7 @@ impl Applier<'_> {
     async fn current(&self, listed: &Proposal) -> Result<Option<Proposal>, kubernetes::Error> {
         let current =
             self.kubernetes.get_in::<Proposal>(&listed.namespace().unwrap_or_default(), &listed.name_any()).await?;
-        Ok(current.filter(|current| current.uid() == listed.uid() && change::is_outstanding(current, Timestamp::now())))
+        Ok(current.filter(|current| current.uid() == listed.uid() && change::is_outstanding(current, clock::now())))
     }
 
     fn result(&self, applied: bool, message: &str) -> ProposalResult {

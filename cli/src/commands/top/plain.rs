@@ -3,6 +3,7 @@
 use k8s_openapi::jiff::Timestamp;
 use k8s_openapi::jiff::tz::TimeZone;
 
+use crate::clock;
 use crate::live::Live;
 use crate::output::Printer;
 use crate::view::picture::{Event, Picture, Source};
@@ -11,7 +12,7 @@ use crate::view::screen;
 pub async fn run(live: &mut Live, printer: &Printer) -> anyhow::Result<()> {
     let mut report = Report::default();
     loop {
-        let lines = report.lines(&live.picture(), Timestamp::now());
+        let lines = report.lines(&live.picture(), clock::now());
         if !lines.is_empty() {
             printer.data(&lines)?;
         }

@@ -4,7 +4,6 @@ use std::io;
 use std::time::Duration;
 
 use anyhow::Context;
-use k8s_openapi::jiff::Timestamp;
 use k8s_openapi::jiff::tz::TimeZone;
 use ratatui::DefaultTerminal;
 use ratatui::crossterm::event::{self, Event};
@@ -13,6 +12,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::time::{Instant, sleep_until};
 
+use crate::clock;
 use crate::live::Live;
 use crate::view::screen::{self, Look, Setting};
 
@@ -38,7 +38,7 @@ async fn show(terminal: &mut DefaultTerminal, live: &mut Live, colours: bool) ->
     let (mut look, mut input) = (Look::default(), input());
     let (mut terminated, mut hung_up) = (signal(SignalKind::terminate())?, signal(SignalKind::hangup())?);
     loop {
-        let setting = Setting { now: Timestamp::now(), zone: TimeZone::system(), colours };
+        let setting = Setting { now: clock::now(), zone: TimeZone::system(), colours };
         terminal.draw(|frame| screen::draw(frame, &live.picture(), &look, &setting))?;
         let drawn = Instant::now();
         let mut next = drawn + LONGEST;

@@ -9,6 +9,7 @@ use kube::ResourceExt;
 use tokio::time::timeout;
 
 use super::process::Signals;
+use crate::clock;
 use crate::cluster::Cluster;
 use crate::cluster::kind::Kind;
 use crate::cluster::watch::{Change, Watch};
@@ -59,13 +60,14 @@ impl<'a> BindingWatch<'a> {
         timeout: Option<Duration>,
         signals: &mut Signals,
     ) -> anyhow::Result<WaitResult> {
-        let timeout = tokio::time::sleep(timeout.unwrap_or(Duration::from_hours(24 * 365)));
+        let end = timeout.and_then(|timeout| clock::now().checked_add(timeout).ok());
+        let timeout = clock::sleep_until(end.unwrap_or(Timestamp::MAX));
         tokio::pin!(timeout);
         loop {
             let next = tokio::select! {
                 next = self.next() => next?,
                 () = &mut timeout => {
-                    let why = bindings::why(&self.known, Timestamp::now());
+                    let why = bindings::why(&self.known, clock::now());
                     return Ok(WaitResult::NotGranted(format!("timed out waiting for {}: {why}", self.known.spec.hat)));
                 }
                 code = signals.next() => return Ok(WaitResult::Interrupted(code)),
@@ -100,7 +102,7 @@ impl<'a> BindingWatch<'a> {
                 }
                 Ok(Some(binding)) if bindings::phase(&binding) == Phase::Expired => return self.term_ended(),
                 Ok(Some(binding)) if !bindings::phase(&binding).is_worn() => {
-                    let why = bindings::why(&binding, Timestamp::now());
+                    let why = bindings::why(&binding, clock::now());
                     let why = if why.is_empty() { why } else { format!(" ({why})") };
                     return format!("{} is no longer worn: {}{why}", binding.spec.hat, bindings::phase(&binding));
                 }
@@ -122,13 +124,13 @@ impl<'a> BindingWatch<'a> {
     /// The binding after the next change. `None` if the term has ended and was not renewed.
     async fn next_in_term(&mut self) -> Option<anyhow::Result<Option<HatBinding>>> {
         let Some(end) = term_end(&self.known) else { return Some(self.next().await) };
-        if let Ok(next) = timeout(time_until(end), self.next()).await {
+        if let Some(next) = clock::timeout_at(end, self.next()).await {
             return Some(next);
         }
         // An unreachable cluster renews nothing.
         if !self.cluster.is_folder()
             && !self.is_unreachable
-            && let Ok(next) = timeout(time_until(end + RENEWAL_TIMEOUT), self.next()).await
+            && let Some(next) = clock::timeout_at(end + RENEWAL_TIMEOUT, self.next()).await
         {
             return Some(next);
         }
@@ -151,12 +153,11 @@ impl<'a> BindingWatch<'a> {
     /// The binding after the next change. `None` if it was deleted.
     async fn next(&mut self) -> anyhow::Result<Option<HatBinding>> {
         loop {
-            let wait = self.cluster.schedule()?.wait;
-            let change = match wait {
+            let change = match self.cluster.schedule()?.due {
                 None => self.watch.next().await?,
-                Some(wait) => match timeout(wait, self.watch.next()).await {
-                    Ok(change) => change?,
-                    Err(_due) => continue,
+                Some(due) => match clock::timeout_at(due, self.watch.next()).await {
+                    Some(change) => change?,
+                    None => continue,
                 },
             };
             let found = match change {
@@ -182,7 +183,7 @@ impl<'a> BindingWatch<'a> {
 
     /// Prints why the request waits, if that has changed.
     fn print_progress(&mut self, binding: &HatBinding) {
-        let now = Timestamp::now();
+        let now = clock::now();
         let status = binding.status.clone().unwrap_or_default();
         let hat = &binding.spec.hat;
         let text = match (status.phase, &status.warmup_ends_at) {
@@ -205,8 +206,4 @@ impl<'a> BindingWatch<'a> {
 
 fn term_end(binding: &HatBinding) -> Option<Timestamp> {
     binding.status.as_ref()?.expires_at.as_ref().map(|end| end.0)
-}
-
-fn time_until(time: Timestamp) -> Duration {
-    Duration::try_from(time.duration_since(Timestamp::now())).unwrap_or_default()
 }

@@ -12,6 +12,7 @@ use kube::ResourceExt;
 
 use super::Setting;
 use super::arrange::Panel;
+use crate::clock;
 use crate::cluster::kind::Kind;
 use crate::output::style;
 use crate::view::picture::{Event, Picture, Source};
@@ -101,9 +102,7 @@ pub fn all<'a>(picture: &'a Picture, panel: Panel, filter: &str) -> Vec<Item<'a>
             let proposals = proposals::waiting_first(&picture.proposals.all).into_iter().map(Item::Proposal);
             picture.held.iter().map(Item::Held).chain(proposals).collect()
         }
-        Panel::Signals => {
-            strongest_first(&picture.signals.all, Timestamp::now()).into_iter().map(Item::Signal).collect()
-        }
+        Panel::Signals => strongest_first(&picture.signals.all, clock::now()).into_iter().map(Item::Signal).collect(),
     };
     if !filter.is_empty() {
         let filter = filter.to_lowercase();
@@ -114,7 +113,7 @@ pub fn all<'a>(picture: &'a Picture, panel: Panel, filter: &str) -> Vec<Item<'a>
 
 /// An agent is not Silent just because the cluster is.
 pub fn agent_rows(picture: &Picture) -> Vec<agents::Row<'_>> {
-    let at = if let Source::Old(at) = picture.agents.source { at } else { Timestamp::now() };
+    let at = if let Source::Old(at) = picture.agents.source { at } else { clock::now() };
     let are_known = picture.bindings.source.has_list();
     agents::worst_first(&picture.agents.all, are_known.then_some(&picture.bindings.all), at)
 }

@@ -3,7 +3,6 @@
 #![expect(clippy::needless_pass_by_value, reason = "callers pass the result of `json!`")]
 
 use hatrack_api::{Agent, ClusterNode, HatBinding, HatSwap, Pheromone, Proposal};
-use k8s_openapi::jiff::Timestamp;
 use k8s_openapi::jiff::tz::TimeZone;
 use proptest::prelude::*;
 use ratatui::Terminal;
@@ -13,15 +12,12 @@ use ratatui::style::Color;
 use serde_json::{Value, json};
 
 use super::{Look, Setting, draw};
+use crate::clock::now;
 use crate::cluster::watch::Change;
 use crate::output;
 use crate::view::picture::Picture;
 
 const VERSION: &str = "society.zeta.io/v1alpha1";
-
-fn now() -> Timestamp {
-    "2026-01-31T14:03:20Z".parse().unwrap()
-}
 
 fn setting(colours: bool) -> Setting {
     Setting { now: now(), zone: TimeZone::UTC, colours }
