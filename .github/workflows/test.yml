@@ -22,8 +22,8 @@ jobs:
     timeout-minutes: 180
     container:
       image: rust:1.95-bookworm
-      # Tests make namespaces, cgroups and loop devices, and signal their own processes.
-      options: --privileged --init --volume /dev:/dev
+      # Tests make namespaces, cgroups and loop devices, and signal their own processes. A kubelet needs the root of the cgroups.
+      options: --privileged --init --volume /dev:/dev ${{ matrix.suite == 'pods' && '--cgroupns host' || '' }}
     steps:
       - uses: actions/checkout@v5
         with:

@@ -5,6 +5,8 @@
 //!   take yours from [`unique`].
 //! * [`ControlPlane::private`]: the same for one test, which may kill, stop and restart each server,
 //!   take a backup and go back to it, and read the API server's audit log.
+//! * [`Cluster`]: a private control plane with all controllers, the scheduler and a node that runs pods; [`Image`] makes
+//!   their images.
 //! * [`FaultProxy`]: between a client and the API server; it refuses, cuts, stalls, delays, answers
 //!   by itself, lets watches go stale, and records every request.
 //! * [`BootstrapToken`]: what a machine begins with that has no certificate yet.
@@ -12,7 +14,7 @@
 //! * [`Manager`]: a real systemd for one test.
 //! * [`cached`]: a folder of what is expensive to make, made once.
 //!
-//! Nothing is left behind by a test process that panics or is killed (`keeper.sh`).
+//! Nothing is left behind by a test process that panics or is killed (`keeper.sh`, `cluster/node.sh`).
 
 mod audit;
 mod authority;
@@ -20,6 +22,7 @@ mod binaries;
 mod bootstrap;
 mod built;
 mod cache;
+mod cluster;
 mod control_plane;
 mod error;
 mod fault_proxy;
@@ -45,6 +48,7 @@ pub use binaries::{Binaries, kube_scheduler, kubectl};
 pub use bootstrap::BootstrapToken;
 pub use built::program;
 pub use cache::cached;
+pub use cluster::{Cluster, Downloads, Image};
 pub use control_plane::{Backup, ControlPlane, PrivateControlPlane};
 pub use error::{Error, Result};
 pub use fault_proxy::{FaultProxy, Matcher, Recorded, Response};
@@ -74,6 +78,7 @@ mod tests {
     fn futures_can_be_spawned() {
         is_send(&ControlPlane::shared());
         is_send(&ControlPlane::private(Options::default()));
+        is_send(&Cluster::start(Options::default()));
         is_send(&async { ControlPlane::shared().await?.install("k8s".as_ref()).await });
     }
 }

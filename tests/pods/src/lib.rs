@@ -1,0 +1,44 @@
+//! The images of `packages/image.nix`, made without Nix from the programs of this workspace.
+//!
+//! They have the same name, configuration and layout: each package in a folder of `/nix/store`, and links to its files from the root.
+//! They differ in three ways: the shared libraries are the host's, at the host's paths; BusyBox is Debian's; and there are no
+//! manual pages or completions.
+
+use hatrack_testbed::{Downloads, Image, Result, program};
+use serde_json::json;
+
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// The links of `dockerTools.caCertificates`.
+const CA_BUNDLES: [&str; 3] =
+    ["/etc/ssl/certs/ca-bundle.crt", "/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"];
+
+/// The package `hatrack-operator-image`.
+pub fn operator_image(downloads: &Downloads) -> Result<Image> {
+    image("hatrack-operator", downloads)
+}
+
+/// The package `hatrack-image`.
+pub fn hatrack_image(downloads: &Downloads) -> Result<Image> {
+    let busybox = stored("busybox", "bin/busybox");
+    let image = image("hatrack", downloads)?.copy(&busybox, downloads.busybox()).link("/bin/busybox", &busybox);
+    Ok(downloads.applets()?.iter().fold(image, |image, applet| image.link(format!("/bin/{applet}"), &busybox)))
+}
+
+fn image(name: &str, downloads: &Downloads) -> Result<Image> {
+    let executable = stored(&format!("{name}-{VERSION}"), &format!("bin/{name}"));
+    let bundle = stored("nss-cacert", "etc/ssl/certs/ca-bundle.crt");
+    let config = json!({"Entrypoint": [executable], "Env": ["PATH=/bin"], "User": "65532:65532"});
+    let image = Image::new(&format!("localhost/{name}:{VERSION}"), config)
+        .program(&executable, &program(name)?)?
+        .link(format!("/bin/{name}"), &executable)
+        .copy(&bundle, downloads.path("conda/ssl/cacert.pem"));
+    Ok(CA_BUNDLES.iter().fold(image, |image, link| image.link(link, &bundle)))
+}
+
+fn stored(package: &str, file: &str) -> String {
+    format!("/nix/store/{}-{package}/{file}", "0".repeat(32))
+}
+
+#[cfg(test)]
+mod drift;
