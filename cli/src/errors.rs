@@ -2,6 +2,8 @@
 
 use std::error::Error;
 
+use hatrack_service::untrusted::{clean_lines, clean_to};
+
 use crate::clock;
 use crate::cluster::{NotFound, folder, kubernetes};
 use crate::exit::Exit;
@@ -9,6 +11,9 @@ use crate::output::style::{self, paint};
 use crate::output::{OutputError, Printer};
 use crate::reading::{NotKept, NotLive};
 use crate::registration::RegistrationError;
+
+/// Longest line of [`text`]. Causes can quote whole objects.
+const MAX_MESSAGE: usize = 2048;
 
 /// An error with its own hint and exit code. It is for errors that occur in a single place. Modules with several errors have an enum with a
 /// method `hint`.
@@ -52,7 +57,7 @@ pub fn report(error: &anyhow::Error, printer: &Printer) -> Exit {
     for cause in error.chain().skip(1).map(ToString::to_string) {
         // Some libraries repeat the message of the source.
         if !previous.contains(&cause) {
-            let cause = cause.trim_end().replace('\n', "\n    ");
+            let cause = clean_lines(cause.trim_end()).replace('\n', "\n    ");
             printer.message(&format!("  {} {cause}", paint(style::DIM, "because:")));
         }
         previous = cause;
@@ -63,10 +68,11 @@ pub fn report(error: &anyhow::Error, printer: &Printer) -> Exit {
     exit(error)
 }
 
-/// An error with its causes and a hint, as text.
+/// An error with its causes on one line, and its hint on another.
 pub fn text(error: &anyhow::Error) -> String {
-    let hint = error.chain().find_map(hint).map(|hint| format!("\nhint: {hint}"));
-    format!("{error:#}{}", hint.unwrap_or_default())
+    let hint = error.chain().find_map(hint).map(|hint| format!("\nhint: {}", clean_to(&hint, MAX_MESSAGE)));
+    let message = clean_to(&format!("{error:#}"), MAX_MESSAGE);
+    message + &hint.unwrap_or_default()
 }
 
 fn hint(error: &(dyn Error + 'static)) -> Option<String> {

@@ -4,6 +4,7 @@ use std::io::{self, IsTerminal, Write};
 
 use anstream::{AutoStream, ColorChoice};
 use anstyle::Style;
+use hatrack_service::untrusted::{clean_json, clean_lines};
 use serde::Serialize;
 
 use self::style::paint;
@@ -79,9 +80,9 @@ impl Printer {
         _ = writeln!(stderr, "{text}");
     }
 
-    /// Writes a line with a coloured label to stderr.
+    /// Writes a line with a coloured label to stderr. The text is cleaned, because it may quote others.
     pub fn labelled(&self, style: Style, label: &str, text: &str) {
-        self.message(&format!("{} {text}", paint(style, label)));
+        self.message(&format!("{} {}", paint(style, label), clean_lines(text)));
     }
 
     pub fn ok(&self, text: &str) {
@@ -104,7 +105,7 @@ impl Printer {
 /// Data as JSON or YAML. `None` if the format is neither.
 pub fn structured(format: Format, data: &impl Serialize) -> anyhow::Result<Option<String>> {
     Ok(match format {
-        Format::Json => Some(format!("{}\n", serde_json::to_string_pretty(data)?)),
+        Format::Json => Some(clean_json(&serde_json::to_string_pretty(data)?) + "\n"),
         Format::Yaml => Some(serde_saphyr::to_string(data)?),
         Format::Table | Format::Wide | Format::Name => None,
     })

@@ -23,6 +23,7 @@ mod golden {
     mod tokens;
     mod top;
     pub mod transcript;
+    mod untrusted;
     mod upkeep;
     mod wearing;
 }

@@ -1,4 +1,4 @@
-//! What people see and type. Machines supply much of the text, so control characters are replaced.
+//! What people see and type. Machines supply much of the text, so all of it is cleaned.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -6,13 +6,14 @@ use std::fmt::Display;
 use std::io::{self, Write as _};
 use std::time::Duration;
 
+use hatrack_service::untrusted::clean;
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
 use tokio::sync::mpsc;
 
 use crate::hint::{hint_of, reason};
 
 fn plain(text: impl Display) -> String {
-    text.to_string().replace(char::is_control, " ").trim_end().to_owned()
+    clean(&text.to_string()).trim_end().to_owned()
 }
 
 /// Prints one line. A closed pipe must not end a run half-way.
@@ -57,7 +58,7 @@ impl Keyboard {
     }
 
     pub async fn ask(&mut self, question: &str) -> String {
-        _ = write!(io::stdout(), "{question} ").and_then(|()| io::stdout().flush());
+        _ = write!(io::stdout(), "{} ", plain(question)).and_then(|()| io::stdout().flush());
         let answer = self.line().await.unwrap_or_default();
         say("");
         answer

@@ -11,6 +11,7 @@ use std::process::ExitCode;
 use anyhow::Result;
 use hatrack_ops::config::Config;
 use hatrack_ops::policy::Policy;
+use hatrack_service::untrusted::clean;
 
 use crate::arguments::{Check, Mode};
 use crate::results::CheckResult;
@@ -20,7 +21,7 @@ pub async fn run(file: &Path, Check { record, mode }: &Check) -> Result<ExitCode
     let findings = findings(file, mode).await;
     // Printed first: the finding may be that the disk is full.
     for finding in findings.iter().flatten() {
-        writeln!(io::stdout(), "{}", finding.replace(char::is_control, " "))?;
+        writeln!(io::stdout(), "{}", clean(finding))?;
     }
     if *record {
         let count = findings.as_ref().ok().and_then(|findings| findings.len().try_into().ok());

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use hatrack_service::untrusted::clean;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -89,7 +90,7 @@ impl Reply {
             Self::Unanswered(why) => why,
             _ => "the reply does not fit the call".to_owned(),
         };
-        Unexpected(text.replace(char::is_control, " "))
+        Unexpected(clean(&text))
     }
 }
 

@@ -4,6 +4,7 @@ use std::fmt::Display;
 
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
+use hatrack_service::untrusted::clean_to;
 use jiff::Timestamp;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -119,7 +120,7 @@ pub fn verify<T>(token: &str, keys: impl IntoIterator<Item = (PublicKey, T)>) ->
     }
     let (key, owner) = keys.into_iter().find(|(key, _)| key.fingerprint() == header.kid).ok_or_else(|| {
         Reason::UnknownSender.refusal(
-            format!("the key {:.50} is not listed", header.kid.escape_default().to_string()),
+            format!("the key {} is not listed", clean_to(&header.kid, 50)),
             "add it to hatrack.ops.signers to let it order, or to hatrack.ops.askers to let it ask",
         )
     })?;

@@ -4,6 +4,7 @@ use std::borrow::Borrow;
 use std::fmt::{self, Write};
 use std::str::FromStr;
 
+use hatrack_service::untrusted::clean;
 use serde::{Deserialize, Serialize};
 
 /// A text that is not what it has to be.
@@ -110,7 +111,7 @@ fn is_glob(text: &str) -> bool {
     !text.is_empty() && text.chars().all(|character| is_plain(character) || character == '*')
 }
 
-/// Characters that move the cursor, break the line or reverse the direction of the text.
+/// The characters that no journal contains. More cannot be refused, because journals must stay readable: readers clean the words that they show.
 fn is_control(character: char) -> bool {
     character.is_control() || matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
@@ -170,9 +171,9 @@ pub fn any_matches(globs: &[Glob], text: &str) -> bool {
 }
 
 impl Words {
-    /// Any text, cut and without its control characters. `None` if nothing is left.
+    /// Any text, cleaned and then cut. `None` if nothing is left.
     pub fn lossy(text: &str) -> Option<Self> {
-        text.replace(is_control, " ").trim().chars().take(MAX_WORDS).collect::<String>().try_into().ok()
+        clean(text).trim().chars().take(MAX_WORDS).collect::<String>().try_into().ok()
     }
 }
 

@@ -9,5 +9,6 @@ mod period;
 pub mod program;
 pub mod systemd;
 pub mod text;
+pub mod untrusted;
 
 pub use period::Period;

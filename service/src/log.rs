@@ -1,15 +1,19 @@
 //! Logging to standard error.
 
 use std::error::Error;
-use std::fmt::Write;
+use std::fmt::{self, Write};
 use std::io;
 use std::time::{Duration, Instant};
 
 use clap::{Args, ValueEnum};
+use tracing_subscriber::field::RecordFields;
 use tracing_subscriber::filter::Targets;
-use tracing_subscriber::fmt::time;
+use tracing_subscriber::fmt::format::{DefaultFields, Writer};
+use tracing_subscriber::fmt::{FormatFields, time};
 use tracing_subscriber::layer::{Layer, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
+
+use crate::untrusted::{clean, clean_json};
 
 /// Format of log lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -41,15 +45,41 @@ impl Options {
 fn init(format: Format, filter: Targets) {
     let layer = tracing_subscriber::fmt::layer().with_writer(io::stderr).with_target(false);
     let layer = match format {
-        Format::Json => layer.json().flatten_event(true).boxed(),
+        Format::Json => layer.json().flatten_event(true).with_writer(|| CleanJson(io::stderr())).boxed(),
         // The journal adds time and priority itself.
-        Format::Text if std::env::var_os("JOURNAL_STREAM").is_some() => layer.without_time().with_ansi(false).boxed(),
+        Format::Text if std::env::var_os("JOURNAL_STREAM").is_some() => {
+            layer.fmt_fields(CleanFields).without_time().with_ansi(false).boxed()
+        }
         Format::Text => {
             let colour = io::IsTerminal::is_terminal(&io::stderr()) && std::env::var_os("NO_COLOR").is_none();
-            layer.with_timer(time::uptime()).with_ansi(colour).boxed()
+            layer.fmt_fields(CleanFields).with_timer(time::uptime()).with_ansi(colour).boxed()
         }
     };
     tracing_subscriber::registry().with(layer).with(filter).init();
+}
+
+/// Message and fields of a line of text. They quote others, who must not be able to begin a line of their own.
+struct CleanFields;
+
+impl<'writer> FormatFields<'writer> for CleanFields {
+    fn format_fields<R: RecordFields>(&self, mut writer: Writer<'writer>, fields: R) -> fmt::Result {
+        let mut text = String::new();
+        DefaultFields::new().format_fields(Writer::new(&mut text), fields)?;
+        writer.write_str(&clean(&text))
+    }
+}
+
+/// Takes lines of JSON, each in one write.
+struct CleanJson<W>(W);
+
+impl<W: io::Write> io::Write for CleanJson<W> {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        self.0.write_all(clean_json(&String::from_utf8_lossy(line)).as_bytes()).map(|()| line.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.0.flush()
+    }
 }
 
 /// An error and its sources in one line. A source is left out if the text before it already ends with it.
@@ -151,6 +181,23 @@ impl FailureLog {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn text_of_others_is_escaped_in_both_formats() {
+        let log = || tracing::warn!(node = %"a\u{202e}", "b\nINFO \u{e0041}");
+        let (mut reader, writer) = io::pipe().unwrap();
+        let writer = std::sync::Arc::new(writer);
+        let lines = || tracing_subscriber::fmt().with_target(false).without_time().with_ansi(false);
+        let text = lines().fmt_fields(CleanFields).with_writer(writer.clone());
+        tracing::subscriber::with_default(text.finish(), log);
+        let json = lines().json().flatten_event(true).with_writer(move || CleanJson(writer.try_clone().unwrap()));
+        tracing::subscriber::with_default(json.finish(), log);
+        let expected = [
+            r" WARN b INFO \u{e0041} node=a\u{202e}",
+            r#"{"level":"WARN","message":"b\nINFO \udb40\udc41","node":"a\u202e"}"#,
+        ];
+        assert_eq!(io::read_to_string(&mut reader).unwrap().lines().collect::<Vec<_>>(), expected);
+    }
 
     #[test]
     fn repeated_failure_is_logged_at_growing_intervals() {

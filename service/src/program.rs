@@ -7,6 +7,7 @@ use anyhow::Context;
 use serde::Serialize;
 
 use crate::log::chain;
+use crate::untrusted::clean_lines;
 
 /// Exit status after an error.
 const ERROR: u8 = 2;
@@ -18,7 +19,7 @@ pub fn exit_code(
 ) -> ExitCode {
     result.unwrap_or_else(|error| {
         let hint = hint(&error).map(|hint| format!("\nhint: {hint}")).unwrap_or_default();
-        _ = writeln!(std::io::stderr(), "error: {}{hint}", chain(error.as_ref()));
+        _ = writeln!(std::io::stderr(), "error: {}{hint}", clean_lines(&chain(error.as_ref())));
         ExitCode::from(ERROR)
     })
 }

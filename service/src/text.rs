@@ -1,8 +1,11 @@
 //! Text files that people write: UTF-8, or UTF-16 with a byte-order mark, which PowerShell's `>` writes. `kubectl` accepts the same.
 
-use std::fs;
-use std::io;
+use std::fs::File;
+use std::io::{self, Read};
 use std::path::Path;
+
+/// Limit of a file, in MiB. It is ten times what Kubernetes stores for an object.
+const MAX_MEBIBYTES: u64 = 16;
 
 /// An unsupported encoding.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
@@ -22,12 +25,25 @@ pub enum Unreadable {
     },
 }
 
-/// Reads a text file.
+/// Reads a text file of at most 16 MiB.
 ///
 /// # Errors
 /// When the file cannot be read. An unsupported encoding is `InvalidData` with an [`Unreadable`] inside.
 pub fn read(path: &Path) -> io::Result<String> {
-    decode(&fs::read(path)?).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
+    read_at_most(path, MAX_MEBIBYTES)
+}
+
+/// The same with another limit. A larger file is refused by its size, and a pipe or device when it has reached the limit.
+///
+/// # Errors
+/// As [`read`]. A file above the limit is `FileTooLarge`.
+pub fn read_at_most(path: &Path, mebibytes: u64) -> io::Result<String> {
+    let too_large = || io::Error::new(io::ErrorKind::FileTooLarge, format!("the file is larger than {mebibytes} MiB"));
+    let (file, limit, mut bytes) = (File::open(path)?, mebibytes.saturating_mul(1 << 20), Vec::new());
+    if file.metadata()?.len() > limit || file.take(limit.saturating_add(1)).read_to_end(&mut bytes)? as u64 > limit {
+        return Err(too_large());
+    }
+    decode(&bytes).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
 }
 
 /// Decodes text and removes its byte-order mark.
@@ -86,6 +102,19 @@ mod tests {
         }
         assert_eq!(decode(b"").as_deref(), Ok(""));
         assert_eq!(decode(b"\xFF\xFE").as_deref(), Ok(""));
+    }
+
+    #[test]
+    fn file_above_its_limit_is_refused() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "a".repeat(1 << 20)).unwrap();
+        assert_eq!(read_at_most(file.path(), 1).unwrap().len(), 1 << 20);
+        file.as_file().set_len((1 << 20) + 1).unwrap();
+        for path in [file.path(), Path::new("/dev/zero")] {
+            assert_eq!(read_at_most(path, 1).unwrap_err().to_string(), "the file is larger than 1 MiB");
+        }
+        file.as_file().set_len(1 << 32).unwrap();
+        assert_eq!(read(file.path()).unwrap_err().to_string(), "the file is larger than 16 MiB");
     }
 
     #[test]

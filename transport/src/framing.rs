@@ -2,6 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use hatrack_ops::protocol::{Call, Reply};
+use hatrack_service::untrusted::clean;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt, AsyncWrite, AsyncWriteExt};
@@ -28,12 +29,10 @@ pub async fn read<T: DeserializeOwned>(stream: &mut (impl AsyncBufRead + Unpin),
     (!line.is_empty()).then(|| parse(&line)).transpose()
 }
 
-/// Parses a message. The error quotes the sender, so it has no control characters.
+/// Parses a message. The error quotes the sender, so it is cleaned.
 pub(crate) fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
     let message = serde_json::from_slice(bytes);
-    message.map_err(|error| {
-        anyhow::anyhow!("failed to parse the message: {}", error.to_string().replace(char::is_control, " "))
-    })
+    message.map_err(|error| anyhow::anyhow!("failed to parse the message: {}", clean(&error.to_string())))
 }
 
 /// Writes a call and reads its reply.

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use hatrack_api::agent::{HealthReport, ProbeState};
 use hatrack_api::hat_binding::ServiceAccountRef;
+use hatrack_service::untrusted::clean;
 use hatrack_society::health::{History, Outcome};
 use hatrack_society::status_message;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -20,7 +21,6 @@ use crate::cluster::kubernetes::Kubernetes;
 use crate::errors;
 use crate::exit::{Exit, until_terminated};
 use crate::output::{Printer, lines};
-use crate::view::table::clean;
 
 /// Time until a request that cost no tokens is repeated: a report that failed, or a question that reached no server.
 const RETRY: Duration = Duration::from_secs(10);

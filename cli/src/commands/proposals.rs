@@ -2,6 +2,7 @@
 
 use hatrack_api::Proposal;
 use hatrack_api::proposal::ProposalPhase;
+use hatrack_service::untrusted::clean;
 use hatrack_society::change::{self, Step};
 use hatrack_society::risk;
 use kube::ResourceExt;
@@ -17,7 +18,6 @@ use crate::hints::cluster_options;
 use crate::ops::held_here;
 use crate::output::Printer;
 use crate::view::proposals;
-use crate::view::table::clean;
 
 pub async fn run(options: &Proposals, printer: &Printer) -> anyhow::Result<Exit> {
     let cluster = Cluster::open(&options.cluster).await?;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use hatrack_service::untrusted::{clean, clean_json};
 use k8s_openapi::jiff::Unit;
 use serde_json::json;
 
@@ -113,12 +114,12 @@ impl<K: Kind, V: WatchView<K>> Watcher<'_, K, V> {
     fn line(&self, key: &str, text: &str) -> anyhow::Result<()> {
         let now = clock::now().round(Unit::Second)?;
         let (now, key) = (paint(style::DIM, &now.to_string()), paint(style::HEADING, key));
-        Ok(self.printer.data(&format!("{now}  {key}  {text}\n"))?)
+        Ok(self.printer.data(&format!("{now}  {key}  {}\n", clean(text)))?)
     }
 
     fn event(&self, kind: &str, object: &K) -> anyhow::Result<()> {
         let text = match self.format {
-            Format::Json => format!("{}\n", json!({"type": kind, "object": object})),
+            Format::Json => clean_json(&format!("{}\n", json!({"type": kind, "object": object}))),
             Format::Yaml => format!("---\n{}", serde_saphyr::to_string(&json!({"type": kind, "object": object}))?),
             _ if kind == "Deleted" => format!("{} deleted\n", full_name(object)),
             _ => format!("{}\n", full_name(object)),

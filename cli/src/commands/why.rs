@@ -7,6 +7,7 @@ use hatrack_api::hat_policy::NAME;
 use hatrack_api::{HatBinding, HatPolicy, HatSwap};
 use hatrack_hats::throttles::{Held, Rule};
 use hatrack_hats::{Moment, World, obstacles, placement, umwelts};
+use hatrack_service::untrusted::clean;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
@@ -214,7 +215,7 @@ impl Answer {
         let name = paint(style::HEADING, &self.binding);
         let phase = paint(bindings::style_of(self.phase), self.phase.as_str());
         let now = clock::now();
-        let state = self.state(binding, now);
+        let state = clean(&self.state(binding, now));
         let obstacles: String = self.obstacles.iter().map(|held| indented(&held.message, 2, width)).collect();
         let why = match &self.held {
             Some(_) => return format!("{name}  {phase}: {state}\n{obstacles}"),

@@ -1,6 +1,9 @@
 //! Sizes of memory and disks.
 
+use hatrack_service::untrusted::quote;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+
+const MAX_UNPARSED: usize = 40;
 
 const UNITS: [(&str, f64); 11] = [
     ("Ki", 1024.0),
@@ -26,9 +29,9 @@ pub fn disk(quantity: &Quantity) -> String {
     in_units(quantity, 1000.0, &["B", "kB", "MB", "GB", "TB", "PB"])
 }
 
-/// Returns a quantity that cannot be parsed as it is.
+/// A quantity that cannot be parsed is quoted: it can be any text.
 fn in_units(quantity: &Quantity, step: f64, units: &[&str]) -> String {
-    let Some(mut amount) = bytes(&quantity.0) else { return quantity.0.clone() };
+    let Some(mut amount) = bytes(&quantity.0) else { return quote(&quantity.0, MAX_UNPARSED) };
     let mut unit = 0;
     while amount >= step && unit + 1 < units.len() {
         amount /= step;
@@ -55,7 +58,7 @@ mod tests {
             ("512", "512 B"),
             ("1536Mi", "1.5 GiB"),
             ("141Gi", "141 GiB"),
-            ("junk", "junk"),
+            ("junk", "\"junk\""),
         ];
         for (quantity, words) in cases {
             assert_eq!(memory(&Quantity(quantity.to_owned())), words, "{quantity}");

@@ -5,6 +5,7 @@ use std::cmp::{Ordering, Reverse};
 use anstyle::Style;
 use hatrack_api::HatBinding;
 use hatrack_api::hat_binding::{Cosignature, HatBindingStatus, Phase, condition};
+use hatrack_service::untrusted::quote;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
@@ -64,8 +65,7 @@ pub fn cosigners(binding: &HatBinding, now: Timestamp) -> Vec<String> {
     let words = |entry: &Cosignature| {
         let who = wearer::short(&entry.spiffe_id);
         let ago = entry.signed_at.as_ref().map(|at| format!(", {} ago", age::between(at.0.min(now), now)));
-        // The debug format escapes control characters, which could manipulate a terminal.
-        let evidence = entry.attestation.as_ref().map(|evidence| format!(": {evidence:?}"));
+        let evidence = entry.attestation.as_ref().map(|evidence| format!(": {}", quote(evidence, usize::MAX)));
         format!("{who}{}{}", ago.unwrap_or_default(), evidence.unwrap_or_default())
     };
     binding.spec.cosigned_by.iter().map(words).collect()

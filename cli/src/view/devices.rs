@@ -34,7 +34,7 @@ pub fn table<'a>(devices: impl IntoIterator<Item = Found<'a>>, wide: bool) -> Ta
         Column::text("MODEL").cut_to(10).spare(3).free(),
     ];
     if wide {
-        columns.push(Column::text("WHERE").spare(4));
+        columns.push(Column::text("WHERE").spare(4).free());
     }
     let mut table = Table::new(columns);
     for (node, found) in devices {

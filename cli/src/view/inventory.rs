@@ -7,6 +7,7 @@ use hatrack_discover::doubt::{Doubt, Subject};
 use hatrack_discover::inventory::Inventory;
 use hatrack_discover::pci::{LinkNow, speed_in_words};
 use hatrack_discover::usb::budget::{Budget, Load};
+use hatrack_service::untrusted::clean;
 
 use super::table::{Cell, Column, Table, wrap};
 use super::{amount, device};
@@ -83,8 +84,8 @@ fn host(inventory: &Inventory) -> String {
     let add_ons = board.into_iter().flat_map(|board| &board.add_ons);
     facts.splice(3..3, add_ons.map(|add_on| ("add-on", words([Some(&add_on.vendor), Some(&add_on.product)]))));
     facts.retain(|(_, value)| !value.is_empty());
-    let facts = facts.into_iter().map(|(name, value)| format!("  {name:<12} {value}"));
-    paint(style::HEADING, non_empty(&inventory.identity.hostname, "(no host name)")) + "\n" + &lines(facts)
+    let facts = facts.into_iter().map(|(name, value)| format!("  {name:<12} {}", clean(&value)));
+    paint(style::HEADING, &clean(non_empty(&inventory.identity.hostname, "(no host name)"))) + "\n" + &lines(facts)
 }
 
 /// Vendor and model, unless the model contains the vendor.
@@ -291,10 +292,10 @@ fn unknown_facts(doubts: &[Doubt], layout: Layout) -> String {
     text
 }
 
-/// Wraps a text to the terminal, with a margin.
+/// Cleans a text, and wraps it to the terminal, with a margin.
 pub fn indented(text: &str, margin: usize, width: Option<usize>) -> String {
     let room = width.unwrap_or(100).min(100).saturating_sub(margin).max(20);
-    lines(wrap(text, room).into_iter().map(|line| format!("{:margin$}{line}", "")))
+    lines(wrap(&clean(text), room).into_iter().map(|line| format!("{:margin$}{line}", "")))
 }
 
 fn sorted(devices: &[Device]) -> Vec<&Device> {

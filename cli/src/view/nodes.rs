@@ -182,8 +182,9 @@ fn columns(wide: bool) -> Vec<Column> {
     if wide {
         let [profile, address, system, kernel, memory, id] =
             ["PROFILE", "ADDRESS", "SYSTEM", "KERNEL", "MEMORY", "HARDWARE-ID"].map(Column::text);
-        let (system, kernel, memory, id) = (system.spare(8), kernel.spare(9), memory.spare(7), id.spare(10));
-        columns.extend([profile.spare(6), address.spare(5), system, kernel, memory, id]);
+        let (system, kernel, memory, id) =
+            (system.spare(8).free(), kernel.spare(9).free(), memory.spare(7), id.spare(10));
+        columns.extend([profile.spare(6), address.spare(5).free(), system, kernel, memory, id]);
     }
     columns.push(Column::text("TROUBLE").cut_to(16).free());
     columns

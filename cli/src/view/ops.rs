@@ -3,9 +3,10 @@
 use hatrack_ops::line::{Decision, Entry, Event, Outcome};
 use hatrack_ops::protocol::{Held, Progress, Status};
 use hatrack_ops::values::{Id, Words, list};
+use hatrack_service::untrusted::{clean, quote};
 
 use super::age;
-use super::table::{Cell, Column, Table, clean};
+use super::table::{Cell, Column, Table};
 use crate::clock;
 use crate::output::{lines, style};
 
@@ -97,8 +98,8 @@ pub fn to_sign(status: &Status, held: &Held, since: &[Entry], width: Option<usiz
     let facts = [
         format!("{} on {} in {}", held.scope, status.machine, status.workspace),
         format!("  asked by      {}, {}", clean(&held.asker), age::ago(held.since, clock::now())),
-        format!("  who says      {:?}", held.why.as_str()),
-        format!("  held because  {}", text(held.note.as_ref())),
+        format!("  who says      {}", quote(held.why.as_str(), usize::MAX)),
+        format!("  held because  {}", clean(text(held.note.as_ref()))),
         format!("  machine       {}", activity(status)),
     ];
     if since.is_empty() {
@@ -126,7 +127,7 @@ pub fn log(entries: &[Entry]) -> Table {
     for Entry { line, .. } in entries {
         let mut event = Cell::plain(<&str>::from(&line.event));
         let mut rest = match &line.event {
-            Event::Started { order, .. } => decided(order, &format!("{:?}", order.why.as_str())),
+            Event::Started { order, .. } => decided(order, &quote(order.why.as_str(), usize::MAX)),
             Event::Held(decision) | Event::Dismissed(decision) => decided(decision, text(decision.note.as_ref())),
             Event::Refused { order, refusal } => decided(order, &refusal.message),
             Event::Expired { id, scope } => vec![short(id), scope.to_string()],

@@ -6,6 +6,7 @@ use std::fmt::Write;
 use hatrack_api::ClusterNode;
 use hatrack_api::cluster_node::{Device, DeviceClass, attribute};
 use hatrack_discover::phone::{ANDROID_VERSION, REMOTE};
+use hatrack_service::untrusted::clean;
 use kube::ResourceExt;
 
 use super::inventory::{Layout, advice};
@@ -84,7 +85,7 @@ fn title(controller: &str, phones: usize, free: usize) -> String {
         "" => "On the network".to_owned(),
         // For a phone that adb lists but sysfs does not, only the number of the bus is known.
         bus if bus.bytes().all(|byte| byte.is_ascii_digit()) => format!("USB bus {bus}"),
-        controller => format!("USB controller {controller}"),
+        controller => format!("USB controller {}", clean(controller)),
     };
     let free = match free {
         0 => String::new(),

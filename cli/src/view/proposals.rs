@@ -5,13 +5,14 @@ use std::cmp::Reverse;
 use hatrack_api::proposal::{Proposal, ProposalPhase};
 use hatrack_ops::protocol::Held;
 use hatrack_ops::values::Words;
+use hatrack_service::untrusted::{clean, quote};
 use hatrack_society::{gate, risk};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use serde_json::Value;
 use similar::TextDiff;
 
-use super::table::{Cell, Column, Table, clean};
+use super::table::{Cell, Column, Table};
 use super::{age, ops, wearer};
 use crate::output::lines;
 use crate::output::style::{self, paint};
@@ -128,7 +129,7 @@ pub fn table<'a>(
 /// Reasons are quoted, so that none looks like a further review.
 fn reviews(proposal: &Proposal) -> String {
     let reviews = proposal.spec.reviews.iter().map(|review| {
-        let reason = review.reason.as_ref().map(|reason| format!(" {reason:?}")).unwrap_or_default();
+        let reason = review.reason.as_ref().map(|reason| format!(" {}", quote(reason, usize::MAX))).unwrap_or_default();
         format!("{}: {}{reason}", wearer::short(&review.by), review.decision)
     });
     reviews.collect::<Vec<_>>().join("; ")
@@ -166,4 +167,24 @@ pub fn to_review(proposals: &[Proposal]) -> usize {
 pub fn summary(proposals: &[Proposal]) -> String {
     let noun = if proposals.len() == 1 { "proposal" } else { "proposals" };
     format!("{} {noun}, {} to review", proposals.len(), to_review(proposals))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn reviewer_sees_invisible_characters() {
+        let (text, shown) = ("a\u{202e}\u{200b}\u{e0041}\u{9b}", r"a\u{202e}\u{200b}\u{e0041}\u{9b}");
+        let spec = json!({
+            "proposer": "scout", "target": {"apiVersion": "v1", "resource": "configmaps", "name": "a"}, "action": "Patch",
+            "patch": json!({"data": {"key": text}}).to_string(), "rationale": text,
+            "reviews": [{"by": "spiffe://lab/people/ada", "decision": "Reject", "reason": text}],
+        });
+        let report = report(&Proposal::new("a", serde_json::from_value(spec).unwrap()), Timestamp::UNIX_EPOCH);
+        assert_eq!(report.matches(shown).count(), 3, "{report}");
+        assert!(difference("key: a\n", &format!("key: {text}\n")).contains(&format!("+key: {shown}")));
+    }
 }

@@ -9,6 +9,7 @@ mod tests;
 
 use anstyle::{AnsiColor, Effects};
 use hatrack_api::hat_binding::Phase;
+use hatrack_service::untrusted::clean;
 use k8s_openapi::jiff::tz::TimeZone;
 use k8s_openapi::jiff::{Timestamp, Unit};
 use ratatui::Frame;
@@ -22,7 +23,7 @@ use self::items::Item;
 pub use self::look::Look;
 use super::nodes::Readiness;
 use super::picture::{Event, Picture, Source};
-use super::table::{Part, clean};
+use super::table::Part;
 use super::{age, bindings, proposals};
 use crate::output::style;
 

@@ -1,6 +1,7 @@
 //! Tables that fit the terminal.
 
 use anstyle::Style;
+use hatrack_service::untrusted::{clean, clean_to, quote};
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
 use crate::output::style::{self, paint};
@@ -9,7 +10,7 @@ use crate::output::style::{self, paint};
 const GAP: usize = 2;
 
 /// Longest quoted text.
-const MAX_QUOTED: usize = 300;
+pub const MAX_QUOTED: usize = 300;
 
 #[derive(Debug, Clone)]
 pub struct Column {
@@ -55,21 +56,20 @@ impl Column {
 
 #[derive(Debug, Clone)]
 pub struct Cell {
+    /// The text as it was given. It is never shown.
+    source: String,
     text: String,
+    is_quoted: bool,
     style: Style,
 }
 
 /// A part of a line in one style.
 pub type Part = (String, Style);
 
-/// A text without characters that could manipulate a terminal. The name of a device can contain line breaks, for example.
-pub fn clean(text: &str) -> String {
-    text.replace(|c: char| c.is_control(), " ")
-}
-
 impl Cell {
     pub fn new(text: impl Into<String>, style: Style) -> Self {
-        Self { text: clean(&text.into()), style }
+        let source = text.into();
+        Self { text: clean(&source), source, is_quoted: false, style }
     }
 
     pub fn plain(text: impl Into<String>) -> Self {
@@ -78,6 +78,15 @@ impl Cell {
 
     pub fn optional(text: Option<impl Into<String>>) -> Self {
         text.map_or_else(|| Self::plain(""), Self::plain)
+    }
+
+    /// The text within a width. A quotation keeps its closing quote.
+    fn within(&self, width: usize) -> String {
+        if self.is_quoted && self.text.width() > width && width > 2 {
+            cut(&self.text, width - 1) + "\""
+        } else {
+            cut(&self.text, width)
+        }
     }
 }
 
@@ -103,12 +112,11 @@ impl Table {
         self.quoted_to(MAX_QUOTED)
     }
 
-    /// The same with another limit.
-    pub fn quoted_to(mut self, width: usize) -> Self {
-        for (index, _) in self.columns.iter().enumerate().filter(|(_, column)| column.free) {
-            for cell in self.rows.iter_mut().map(|row| &mut row[index]).filter(|cell| !cell.text.is_empty()) {
-                cell.text = format!("{:?}", cut(&cell.text, width));
-            }
+    /// The same with another limit, in characters. It applies to the other columns too.
+    pub fn quoted_to(mut self, limit: usize) -> Self {
+        for (cell, column) in self.rows.iter_mut().flat_map(|row| row.iter_mut().zip(&self.columns)) {
+            cell.is_quoted = column.free && !cell.source.is_empty();
+            cell.text = if cell.is_quoted { quote(&cell.source, limit) } else { clean_to(&cell.source, limit) };
         }
         self
     }
@@ -152,8 +160,8 @@ impl Table {
         let mut line = vec![(margin.to_owned(), style::PLAIN)];
         for (index, &(column, width)) in layout.iter().enumerate() {
             let cell = cell(column);
-            let visible = cut(&cell.text, width);
-            let padding = (" ".repeat(width - visible.width()), style::PLAIN);
+            let visible = cell.within(width);
+            let padding = (" ".repeat(width.saturating_sub(visible.width())), style::PLAIN);
             let last = index + 1 == layout.len();
             match (self.columns[column].right, last) {
                 (true, _) => line.extend([padding, (visible, cell.style)]),
@@ -298,10 +306,19 @@ mod tests {
     }
 
     #[test]
-    fn control_characters_in_cells_become_spaces() {
+    fn quotations_are_cut_after_escaping_and_stay_closed() {
+        let mut table = Table::new([Column::text("A").cut_to(4).free(), Column::text("B")]);
+        table.row([Cell::plain("\u{e0041}".repeat(1024)), Cell::plain("b".repeat(30))]);
+        let row = format!("\"\\u{{e0041}}\\u{{e0041}}…\"  {}…\n", "b".repeat(19));
+        assert_eq!(table.clone().quoted_to(20).render(None, false, 0), row);
+        assert!(table.quoted_to(20).render(Some(28), false, 0).starts_with("\"\\u{…\"  b"));
+    }
+
+    #[test]
+    fn cells_are_cleaned() {
         let mut table = Table::new([Column::text("A")]);
         table.row([Cell::plain("x\ny\u{1b}[31m")]);
-        assert_eq!(table.render(None, false, 0), "x y [31m\n");
+        assert_eq!(table.render(None, false, 0), "x y\\u{1b}[31m\n");
     }
 
     #[test]

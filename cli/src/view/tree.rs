@@ -5,6 +5,7 @@ use std::fmt::Write;
 
 use hatrack_api::hat_binding::Phase;
 use hatrack_api::{Hat, HatBinding};
+use hatrack_service::untrusted::clean;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 
@@ -44,7 +45,7 @@ impl Tree<'_> {
             return;
         }
         let wearers: Vec<String> = self.wearers(&name);
-        let wearers = if wearers.is_empty() { String::new() } else { format!("  {}", wearers.join("; ")) };
+        let wearers = if wearers.is_empty() { String::new() } else { format!("  {}", clean(&wearers.join("; "))) };
         _ = writeln!(self.text, "{first}{}{wearers}", paint(style::HEADING, &name));
         let below: Vec<&Hat> =
             self.hats.iter().filter(|other| hat.spec.supervises.contains(&other.name_any())).collect();

@@ -82,7 +82,7 @@ fn each_response_has_its_state() {
         (says("SUM").replace("}]}", ""), "Unresponsive", "broke off"),
         (says(" ".repeat(2 << 20)), "Unresponsive", "larger than 1 MiB"),
         (response(200, json!("SUM")), "Unresponsive", "not a chat completion"),
-        (refuses(400, "no such\u{1b}model"), "Unresponsive", "400 Bad Request: no such model"),
+        (refuses(400, "no such\u{1b}model"), "Unresponsive", r"400 Bad Request: no such\u{1b}model"),
         (refuses(429, "later"), "Slow", "429"),
         (refuses(429, "insufficient_quota"), "Unresponsive", "429"),
         (refuses(500, "SUM"), "Unresponsive", "500"),

@@ -119,8 +119,11 @@ async fn a_batch_is_installed_only_after_the_typed_answer_and_the_founder_first(
     let mut run = room.two_wait().await;
     assert!(!room.listens().await);
     run.types("yes").await;
-    run.ends(2, &format!("host-1 at 10.99.0.31: Box [2J, 8 GiB of memory\n  erases {DISK}, 960 GB: sda1 ntfs Windows"))
-        .await;
+    run.ends(
+        2,
+        &format!("host-1 at 10.99.0.31: Box\\u{{1b}}[2J, 8 GiB of memory\n  erases {DISK}, 960 GB: sda1 ntfs Windows"),
+    )
+    .await;
     assert_eq!(room.desk.read("calls"), "");
 
     let mut run = room.two_wait().await;

@@ -5,6 +5,7 @@
 
 use hatrack_api::enrollment::{BOOTSTRAP_GROUP, CLASS_ANNOTATION, HARDWARE_ID_ANNOTATION, SIGNER};
 use hatrack_api::{NODE_GROUP, NODE_USER_PREFIX};
+use hatrack_service::untrusted::clean_to;
 use jiff::Timestamp;
 use k8s_openapi::api::certificates::v1::{CertificateSigningRequest, CertificateSigningRequestCondition};
 use kube::ResourceExt;
@@ -153,11 +154,7 @@ fn key(info: &SubjectPublicKeyInfo<'_>) -> Result<String, String> {
 
 /// Text from a request for use in a message: without control characters, and not too long.
 pub fn quoted(text: &str) -> String {
-    let escaped: String = text.escape_debug().collect();
-    if escaped.chars().count() <= MAX_QUOTED {
-        return escaped;
-    }
-    escaped.chars().take(MAX_QUOTED - 1).chain(['…']).collect()
+    clean_to(text, MAX_QUOTED)
 }
 
 /// A request that the operator decides.
@@ -343,7 +340,7 @@ mod tests {
     #[test]
     fn quoted_text_is_short_and_has_no_line_breaks() {
         assert_eq!(quoted("gpu-1"), "gpu-1");
-        assert_eq!(quoted("a\nb"), "a\\nb");
+        assert_eq!(quoted("a\nb\u{202e}"), r"a b\u{202e}");
         assert_eq!(quoted(&"ä".repeat(100)).chars().count(), MAX_QUOTED);
     }
 

@@ -112,6 +112,8 @@ fn texts_that_could_be_more_than_text_are_refused() {
     for words in [" ", "a\nb", "\x1b[2J", "\u{9b}2J", "a\u{202e}b", &"ä".repeat(301)] {
         assert!(words.parse::<Words>().is_err(), "{words:?}");
     }
+    assert!("a\u{200b}b".parse::<Words>().is_ok(), "a journal may have it");
+    assert_eq!(Words::lossy("a\n\u{202e}\u{200b}").unwrap().as_str(), r"a \u{202e}\u{200b}");
     assert_eq!(Words::lossy(&"ä".repeat(301)), Some("ä".repeat(300).parse().unwrap()));
 }
 

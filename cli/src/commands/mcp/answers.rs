@@ -6,6 +6,7 @@ use hatrack_api::pheromone::{PheromoneSpec, default_half_life, default_intensity
 use hatrack_api::proposal::default_ttl;
 use hatrack_api::umwelt::includes;
 use hatrack_api::{Agent, Hat, HatBinding, Umwelt};
+use hatrack_service::untrusted::{clean_to, quote};
 use kube::ResourceExt;
 use serde_json::Value;
 
@@ -18,10 +19,8 @@ use crate::cluster::request::HatRequest;
 use crate::commands::proposal::create::{self, Draft};
 use crate::commands::{release, signal, wear, why};
 use crate::identity::{self, Identity};
+use crate::view::table::MAX_QUOTED;
 use crate::view::{bindings, wearer};
-
-/// Longest text by others.
-const MAX_QUOTED: usize = 300;
 
 /// Longest list of hats.
 const MAX_HATS: usize = 50;
@@ -30,7 +29,7 @@ pub async fn why(cluster: &Cluster, key: &str) -> anyhow::Result<String> {
     let (namespace, name) = split(cluster, key);
     let mut answer = why::answer(cluster, &namespace, &name).await?;
     shorten(&mut answer);
-    // JSON quotes each text, and escapes control characters.
+    // JSON quotes each text.
     Ok(format!("{answer:#}"))
 }
 
@@ -62,7 +61,7 @@ pub async fn wear(cluster: &Cluster, hat: &str) -> anyhow::Result<String> {
         HatRequest { namespace, name: None, hat: hat.to_owned(), spiffe_id: me.spiffe_id, account: me.account };
     let (binding, _) = wear::ask(cluster, &request).await?;
     let why = bindings::why(&binding, clock::now());
-    let why = if why.is_empty() { why } else { format!(": {:?}", cut(&why)) };
+    let why = if why.is_empty() { why } else { format!(": {}", quote(&why, MAX_QUOTED)) };
     Ok(format!("{} is {}{why}", binding.key(), bindings::phase(&binding)))
 }
 
@@ -115,14 +114,10 @@ fn split(cluster: &Cluster, key: &str) -> (String, String) {
     (namespace.to_owned(), name.to_owned())
 }
 
-fn cut(text: &str) -> String {
-    text.chars().take(MAX_QUOTED).collect()
-}
-
-/// Cuts all texts in an answer.
+/// Cleans and cuts all texts in an answer.
 fn shorten(value: &mut Value) {
     match value {
-        Value::String(text) => *text = cut(text),
+        Value::String(text) => *text = clean_to(text, MAX_QUOTED),
         Value::Array(values) => values.iter_mut().for_each(shorten),
         Value::Object(fields) => fields.values_mut().for_each(shorten),
         Value::Null | Value::Bool(_) | Value::Number(_) => {}

@@ -9,6 +9,7 @@ use hatrack_ops::refusal::Refusal;
 use hatrack_ops::token::Claims;
 use hatrack_ops::values::Id;
 use hatrack_service::backoff::ExponentialBackoff;
+use hatrack_service::untrusted::clean;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
@@ -19,7 +20,6 @@ use crate::exit::Exit;
 use crate::ops::route::Route;
 use crate::output::Printer;
 use crate::view::ops::{self, short};
-use crate::view::table::clean;
 
 /// Time for a machine to answer again, as after a reboot.
 const PATIENCE: Duration = Duration::from_mins(15);

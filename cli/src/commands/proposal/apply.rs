@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use hatrack_api::proposal::{Proposal, ProposalResult};
+use hatrack_service::untrusted::clean;
 use hatrack_society::change::{self, Step};
 use hatrack_society::status_message;
 use kube::ResourceExt;
@@ -20,7 +21,6 @@ use crate::exit::{Exit, until_terminated};
 use crate::hints::apply_manifests;
 use crate::output::Printer;
 use crate::view::proposals;
-use crate::view::table::clean;
 
 /// Time until a proposal that was left is tried again. A hat may have become Active.
 const RETRY: Duration = Duration::from_secs(5);

@@ -3,6 +3,7 @@
 use anstyle::Style;
 use hatrack_api::cluster_node::{Device, DeviceClass};
 use hatrack_api::{Agent, ClusterNode, HatBinding, Proposal};
+use hatrack_service::untrusted::clean;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 
@@ -10,7 +11,7 @@ use super::items::Item;
 use crate::cluster::kind::Kind;
 use crate::output::style;
 use crate::view::picture::Event;
-use crate::view::table::{Part, Table, clean, wrap};
+use crate::view::table::{Part, Table, wrap};
 use crate::view::{agents, bindings, device, nodes, proposals, signals, wearer};
 
 /// Width of long texts.
@@ -41,7 +42,7 @@ pub fn of(item: &Item<'_>, option: &str, now: Timestamp) -> Vec<Part> {
     text.0.push((String::new(), style::PLAIN));
     text.heading("Commands");
     for command in commands {
-        text.0.push((format!("   hatrack {command}{option}"), style::HINT));
+        text.0.push((clean(&format!("   hatrack {command}{option}")), style::HINT));
     }
     text.0
 }
