@@ -85,6 +85,18 @@ pub struct Probe {
     #[serde(default = "seconds::<60>")]
     #[schemars(range(min = 1, max = 3600))]
     pub timeout_seconds: i64,
+    /// Limit of an answer in tokens, including reasoning. If absent, it is 1024.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 131_072))]
+    pub max_tokens: Option<i64>,
+    /// Name of a ConfigMap whose entry `ca.crt` has the CA certificates to trust, instead of the public ones.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 253), regex(pattern = patterns::NAME))]
+    pub ca_config_map: Option<String>,
+    /// Address of a proxy for the requests to the model. It has no user name or password.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 1024), regex(pattern = r"^https?://[^\s/@]+/?$"))]
+    pub proxy: Option<String>,
 }
 
 const fn seconds<const N: i64>() -> i64 {

@@ -18,6 +18,8 @@ const MEMORY_VOLUME: &str = "hatrack-memory";
 const MEMORY_PATH: &str = "/memory";
 const KEY_VOLUME: &str = "hatrack-probe-key";
 const KEY_PATH: &str = "/run/hatrack-probe";
+const CA_VOLUME: &str = "hatrack-probe-ca";
+const CA_PATH: &str = "/run/hatrack-probe-ca";
 
 /// Why an Agent has no Deployment.
 #[derive(Debug, thiserror::Error)]
@@ -75,7 +77,7 @@ fn add_memory(pod: &mut Object, claim: &str) -> Result<(), Invalid> {
 
 /// The container passes the level `restricted` of Pod Security.
 fn add_probe(pod: &mut Object, agent: &Agent, probe: &Probe, image: &str) -> Result<(), Invalid> {
-    // The kubelet expands `$(NAME)` in arguments.
+    // The kubelet expands `$(NAME)` in arguments and variables.
     let literal = |text: &str| text.replace('$', "$$");
     let mut arguments = vec![
         "probe".to_owned(),
@@ -103,13 +105,30 @@ fn add_probe(pod: &mut Object, agent: &Agent, probe: &Probe, image: &str) -> Res
     if image.starts_with("localhost/") {
         container["imagePullPolicy"] = json!("Never");
     }
+    let (mut mounts, mut variables) = (Vec::new(), Vec::new());
     if let Some(secret) = &probe.key_secret {
         let secret = json!({"secretName": secret, "items": [{"key": "key", "path": "key"}]});
         list(pod, "volumes")?.push(json!({"name": KEY_VOLUME, "secret": secret}));
-        container["volumeMounts"] = json!([{"name": KEY_VOLUME, "mountPath": KEY_PATH, "readOnly": true}]);
+        mounts.push(json!({"name": KEY_VOLUME, "mountPath": KEY_PATH, "readOnly": true}));
         arguments.push(format!("--key-file={KEY_PATH}/key"));
     }
+    arguments.extend(probe.max_tokens.map(|limit| format!("--max-tokens={limit}")));
+    if let Some(name) = &probe.ca_config_map {
+        let map = json!({"name": name, "items": [{"key": "ca.crt", "path": "ca.crt"}]});
+        list(pod, "volumes")?.push(json!({"name": CA_VOLUME, "configMap": map}));
+        mounts.push(json!({"name": CA_VOLUME, "mountPath": CA_PATH, "readOnly": true}));
+        variables.push(json!({"name": "SSL_CERT_FILE", "value": format!("{CA_PATH}/ca.crt")}));
+    }
+    // In a pod, the client of the API server ignores these variables.
+    if let Some(proxy) = &probe.proxy {
+        variables.extend(["HTTP_PROXY", "HTTPS_PROXY"].map(|name| json!({"name": name, "value": literal(proxy)})));
+    }
     container["args"] = json!(arguments);
+    for (field, values) in [("volumeMounts", mounts), ("env", variables)] {
+        if !values.is_empty() {
+            container[field] = json!(values);
+        }
+    }
     list(pod, "containers")?.push(container);
     Ok(())
 }

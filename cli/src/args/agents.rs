@@ -95,7 +95,7 @@ pub struct Signal {
 
 /// Test whether a model can think.
 ///
-/// Asks an OpenAI-compatible API for the sum of two random numbers, and allows 1024 tokens for the answer. Without --every, it asks once:
+/// Asks an OpenAI-compatible API for the sum of two random numbers. Without --every, it asks once:
 /// the exit code is 0 for Ok and Slow, and 1 for Unresponsive.
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -122,6 +122,10 @@ pub struct Probe {
     /// Time to wait for an answer
     #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = duration_between("1s", "1h"))]
     pub timeout: Duration,
+
+    /// Limit of the answer, including reasoning, between 1 and 131072
+    #[arg(long, value_name = "N", default_value_t = 1024, value_parser = clap::value_parser!(u32).range(1..=131_072))]
+    pub max_tokens: u32,
 
     /// Continue, and ask at this interval
     #[arg(long, value_name = "DURATION", value_parser = duration_between("1s", "24h"))]

@@ -63,12 +63,27 @@ spec:
                 description: The model to test from within the pod.
                 nullable: true
                 properties:
+                  caConfigMap:
+                    description: >-
+                      Name of a ConfigMap whose entry `ca.crt` has the CA certificates to trust,
+                      instead of the public ones.
+                    maxLength: 253
+                    nullable: true
+                    pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                    type: string
                   keySecret:
                     description: Name of a Secret whose entry `key` is the API key.
                     maxLength: 253
                     nullable: true
                     pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
                     type: string
+                  maxTokens:
+                    description: Limit of an answer in tokens, including reasoning. If absent, it is 1024.
+                    format: int64
+                    maximum: 131072.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
                   model:
                     description: Name of the model.
                     maxLength: 256
@@ -81,6 +96,14 @@ spec:
                     maximum: 86400.0
                     minimum: 60.0
                     type: integer
+                  proxy:
+                    description: >-
+                      Address of a proxy for the requests to the model. It has no user name or
+                      password.
+                    maxLength: 1024
+                    nullable: true
+                    pattern: ^https?://[^\s/@]+/?$
+                    type: string
                   slowSeconds:
                     default: 5
                     description: Seconds after which a right answer is Slow.

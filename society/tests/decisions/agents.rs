@@ -99,6 +99,29 @@ fn template_is_kept_and_completed() {
 }
 
 #[test]
+fn probe_gets_its_ca_its_proxy_and_its_limit() {
+    let pod = |probe: Value| {
+        deployment(&agent(json!({"probe": probe})), None, "image").unwrap().unwrap()["spec"]["template"]["spec"].clone()
+    };
+    let plain = pod(json!({"url": "https://a", "model": "m"}));
+    assert!(plain["volumes"].is_null() && plain["containers"][1]["env"].is_null(), "{plain}");
+    let pod = pod(
+        json!({"url": "https://a", "model": "m", "keySecret": "s", "caConfigMap": "ca", "proxy": "http://$(A)", "maxTokens": 9}),
+    );
+    let (probe, volume) = (&pod["containers"][1], &pod["volumes"][1]);
+    assert_eq!(volume["configMap"], json!({"name": "ca", "items": [{"key": "ca.crt", "path": "ca.crt"}]}));
+    let mount = json!({"name": volume["name"], "mountPath": "/run/hatrack-probe-ca", "readOnly": true});
+    assert_eq!((&probe["volumeMounts"][0]["name"], &probe["volumeMounts"][1]), (&pod["volumes"][0]["name"], &mount));
+    let variables = json!([
+        {"name": "SSL_CERT_FILE", "value": "/run/hatrack-probe-ca/ca.crt"},
+        {"name": "HTTP_PROXY", "value": "http://$$(A)"},
+        {"name": "HTTPS_PROXY", "value": "http://$$(A)"},
+    ]);
+    assert_eq!(probe["env"], variables);
+    assert_eq!(probe["args"].as_array().unwrap().last().unwrap(), "--max-tokens=9");
+}
+
+#[test]
 fn imported_image_of_the_probe_is_never_pulled() {
     let probe = json!({"url": "http://a", "model": "a"});
     let agent = agent(json!({"template": {"spec": {"containers": [{"name": "a"}]}}, "probe": probe}));
