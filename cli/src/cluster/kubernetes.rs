@@ -164,6 +164,14 @@ impl Error {
         matches!(self, Self::Refused { source, .. } if source.code == FORBIDDEN && !source.by_policy)
     }
 
+    /// Whether credentials or a role are missing. Quotas, Pod Security and webhooks answer 403 too, but only the authorizer has this sentence.
+    pub fn lacks_permission(&self) -> bool {
+        let Self::Refused { source, .. } = self else { return false };
+        let reason = source.message.split_once("forbidden: ").map_or("", |(_, reason)| reason);
+        self.is_unauthorized()
+            || (self.is_forbidden() && reason.starts_with("User \"") && reason.contains("\" cannot "))
+    }
+
     /// Whether the object, or its resource type, does not exist.
     pub fn is_not_found(&self) -> bool {
         matches!(self, Self::Refused { source, .. } if source.code == NOT_FOUND)
@@ -227,7 +235,13 @@ impl Answer {
         if self.message.contains("requires the verb propose") {
             return Some("wear a hat with this verb, or propose without auto-merge and wait for a review".to_owned());
         }
-        if self.message.contains("exceeded quota") {
+        if self.message.contains("status unknown for quota") {
+            return Some(
+                "Kubernetes has not counted the objects of this quota yet: try again; after a new kind is installed, it can take 5 minutes"
+                    .to_owned(),
+            );
+        }
+        if self.message.contains("exceeded quota") || self.message.contains("failed quota") {
             return Some("run `kubectl describe resourcequota` to see the limits of the namespace".to_owned());
         }
         if self.message.contains("cannot be a target") {

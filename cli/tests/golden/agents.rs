@@ -89,3 +89,19 @@ fn json_has_what_readers_compute_and_a_new_signal_removes_faded_ones() {
     assert!(signal["intensity"].as_f64() > Some(0.9) && signal["spec"]["target"] == "scout", "{signal}");
     assert!(!session.folder().join("lab/pheromones/farm/faded.yaml").exists());
 }
+
+#[test]
+fn patch_above_its_limit_is_refused_and_no_file_is_quoted() {
+    let mut session = lab();
+    std::fs::File::create(session.folder().join("huge")).unwrap().set_len(200 << 20).unwrap();
+    session.file("long", &format!("a: {}", "b".repeat(20_000))).file("secret", "password: sesame\n- [");
+    for (file, code, words) in [
+        ("huge", 2, "the file is larger than 1 MiB"),
+        ("long", 1, "the patch has 20008 characters as JSON, and the limit is 16384"),
+        ("secret", 2, "line 2"),
+    ] {
+        let output = session.command(&format!("proposal create configmaps/a --patch-file {file}")).output().unwrap();
+        let text = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.code() == Some(code) && text.contains(words) && !text.contains("sesame"), "{text}");
+    }
+}

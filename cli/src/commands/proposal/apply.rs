@@ -131,7 +131,7 @@ impl Applier<'_> {
                 None => return Ok(None),
                 Some(Ok(result)) => break result,
                 Some(Err(error)) if error.is_conflict() && attempt < MAX_ATTEMPTS => attempt += 1,
-                Some(Err(error)) if error.is_conflict() || error.is_transient() || error.is_denied() => {
+                Some(Err(error)) if error.is_conflict() || error.is_transient() || error.lacks_permission() => {
                     return Err(error.into());
                 }
                 Some(Err(error)) => break self.result(false, &format!("{:#}", anyhow::Error::from(error))),

@@ -2,6 +2,7 @@
 
 use anyhow::Context;
 use hatrack_api::proposal::{Proposal, ProposalAction, ProposalSpec};
+use hatrack_service::text;
 use kube::ResourceExt;
 use serde_json::{Map, Value};
 
@@ -13,6 +14,12 @@ use crate::hints::cluster_options;
 use crate::identity;
 use crate::output::{Printer, lines};
 use crate::view::proposals;
+
+/// Limit of `spec.patch`, in characters of JSON without spaces.
+const MAX_PATCH: usize = 16_384;
+
+/// Limit of a file with a patch. Indentation, comments and UTF-16 make it larger than the patch.
+const MAX_FILE_MEBIBYTES: u64 = 1;
 
 /// A proposal as its author states it.
 pub struct Draft {
@@ -27,9 +34,10 @@ pub struct Draft {
 
 pub async fn run(options: CreateProposal, printer: &Printer) -> anyhow::Result<Exit> {
     let text = match &options.patch_file {
-        Some(file) => {
-            Some(hatrack_service::text::read(file).with_context(|| format!("failed to read `{}`", file.display()))?)
-        }
+        Some(file) => Some(
+            text::read_at_most(file, MAX_FILE_MEBIBYTES)
+                .with_context(|| format!("failed to read `{}`", file.display()))?,
+        ),
         None => options.patch,
     };
     let draft = Draft {
@@ -51,24 +59,59 @@ pub async fn run(options: CreateProposal, printer: &Printer) -> anyhow::Result<E
 fn parse(text: &str) -> Result<Map<String, Value>, CommandError> {
     let invalid = CommandError::failed("the patch is not a map of fields in JSON or YAML")
         .with_hint("write a merge patch, such as `{\"spec\": {\"replicas\": 3}}`");
-    match serde_json::from_str(text).or_else(|_| serde_saphyr::from_str(text)) {
+    match serde_json::from_str(text).or_else(|_| yaml(text)) {
         Ok(Value::Object(patch)) if !patch.is_empty() => Ok(patch),
         Ok(_) => Err(invalid),
         Err(error) => Err(invalid.caused_by(error.to_string())),
     }
 }
 
+/// Reads YAML as kubectl does: `0400` is octal, and `2.0` is an integer.
+fn yaml(text: &str) -> Result<Value, serde_saphyr::Error> {
+    // Without the lines around a mistake: the wrong file may be a secret.
+    let options = serde_saphyr::options! { legacy_octal_numbers: true, with_snippet: false };
+    let mut value = serde_saphyr::from_str_with_options(text, options)?;
+    drop_zero_fractions(&mut value);
+    Ok(value)
+}
+
+fn drop_zero_fractions(value: &mut Value) {
+    match value {
+        Value::Number(number) if number.is_f64() => {
+            if let Some(whole) = number.as_f64().and_then(|number| number.to_string().parse::<i64>().ok()) {
+                *number = whole.into();
+            }
+        }
+        Value::Array(values) => values.iter_mut().for_each(drop_zero_fractions),
+        Value::Object(fields) => fields.values_mut().for_each(drop_zero_fractions),
+        _ => {}
+    }
+}
+
+/// The text of `spec.patch`.
+fn compact(patch: Map<String, Value>) -> Result<String, CommandError> {
+    let text = Value::Object(patch).to_string();
+    match text.chars().count() {
+        ..=MAX_PATCH => Ok(text),
+        length => Err(CommandError::refused(
+            format!("the patch has {length} characters as JSON, and the limit is {MAX_PATCH}"),
+            "name only the fields that change, or make several proposals",
+        )),
+    }
+}
+
 pub async fn propose(cluster: &Cluster, namespace: &str, draft: Draft) -> anyhow::Result<Proposal> {
     const FORM: &str =
         "write the target as RESOURCE.GROUP/NAME, such as `deployments.apps/web` or `configmaps/settings`";
+    let patch = draft.patch.map(compact).transpose()?;
     let kubernetes = super::kubernetes(cluster)?;
     let parts = draft.target.split_once('/').filter(|(_, name)| object_name(name).is_ok());
     let (resource, name) =
         parts.ok_or_else(|| CommandError::failed(format!("{:?} is not a target", draft.target)).with_hint(FORM))?;
     let target = kubernetes.resolve(resource, namespace, name).await?;
     let mut target = target.ok_or_else(|| CommandError::refused(format!("there is no resource {resource:?}"), FORM))?;
-    let (action, patch) = if let Some(patch) = draft.patch {
-        (ProposalAction::Patch, Value::Object(patch).to_string())
+    let (action, patch) = if let Some(patch) = patch {
+        (ProposalAction::Patch, patch)
     } else {
         let missing =
             || CommandError::refused(format!("there is no `{}`", draft.target), "check the name and the namespace");
@@ -86,4 +129,26 @@ pub async fn propose(cluster: &Cluster, namespace: &str, draft: Draft) -> anyhow
         reviews: Vec::new(),
     };
     Ok(kubernetes.create_in(namespace, Proposal::new(&format!("{:.50}-", name.replace('.', "-")), spec)).await?)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn yaml_is_read_as_kubectl_reads_it() {
+        let patch = parse("a: [0400, -010, 0, 0o17, 0x10, 0800, 2.0, 1e3, 0.5, '0400', yes]").unwrap();
+        assert_eq!(patch["a"], json!([256, -8, 0, 15, 16, 800, 2, 1000, 0.5, "0400", true]));
+    }
+
+    #[test]
+    fn limit_of_a_patch_is_that_of_the_schema() {
+        let crd = serde_json::to_value(<Proposal as kube::CustomResourceExt>::crd()).unwrap();
+        let spec = &crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"];
+        assert_eq!(spec["properties"]["patch"]["maxLength"], MAX_PATCH);
+        let patch = |length: usize| compact(parse(&format!("a: {}", "ä".repeat(length - 8))).unwrap());
+        assert!(patch(MAX_PATCH).is_ok() && patch(MAX_PATCH + 1).is_err());
+    }
 }
