@@ -24,7 +24,7 @@ pub use self::options::{ClusterOptions, Format, MachineOptions, NamespaceOptions
 pub use self::program::{Completions, Init, Manual, Mcp, ProbeNvml};
 pub use self::proposals::{ApplyProposals, CreateProposal, Proposal, ProposalVerb, Proposals, ReviewProposal};
 pub use self::token::{CreateToken, ListTokens, RevokeToken, Token, TokenVerb};
-pub use self::values::{SkillFilter, object_name};
+pub use self::values::{SkillFilter, object_key, object_name, signal_type};
 
 const EXIT_CODES: &str = "\
 Exit codes: 0 success, 1 the answer is no, 2 error.

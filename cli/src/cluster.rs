@@ -113,6 +113,13 @@ impl Cluster {
         }
     }
 
+    pub async fn get_in<K: Namespaced>(&self, namespace: &str, name: &str) -> anyhow::Result<Option<K>> {
+        match self {
+            Self::Folder(folder) => Ok(folder.get(Some(namespace), name)?),
+            Self::Kubernetes(kubernetes) => Ok(kubernetes.get_in(namespace, name).await?),
+        }
+    }
+
     pub fn not_found<K: Kind>(&self, name: impl Into<String>) -> NotFound {
         NotFound { noun: K::NOUN, name: name.into(), folder: self.folder().map(Path::to_owned) }
     }

@@ -77,7 +77,7 @@ impl Live {
         self.watches = JoinSet::new();
         self.follow(Cluster::watch::<ClusterNode>);
         self.follow(Cluster::watch::<Hat>);
-        self.follow(Cluster::watch::<HatBinding>);
+        self.follow_optional::<HatBinding>();
         self.follow(Cluster::watch::<HatPolicy>);
         self.follow::<HatSwap>(Cluster::watch_records);
         self.follow_optional::<Agent>();
@@ -91,7 +91,7 @@ impl Live {
     }
 
     fn follow_optional<K: Pictured + Namespaced>(&mut self) {
-        self.watches.spawn(follow_optional::<K>(self.cluster(), self.sender.clone()));
+        self.watches.spawn(follow_optional::<K>(self.cluster(), self.sender.clone(), self.copies.clone()));
     }
 
     fn follow<K: Pictured>(&mut self, open: fn(&Cluster) -> anyhow::Result<Watch<K>>) {
@@ -178,12 +178,19 @@ async fn follow<K: Pictured>(
 }
 
 /// The same for a kind that the cluster may lack, and that the user may be able to list only in its own namespace.
-async fn follow_optional<K: Pictured + Namespaced>(cluster: Arc<Cluster>, changes: mpsc::Sender<Message>) {
+async fn follow_optional<K: Pictured + Namespaced>(
+    cluster: Arc<Cluster>,
+    changes: mpsc::Sender<Message>,
+    copies: Copies,
+) {
     let (mut pause, longest) = RETRY_PAUSES;
     let mut only = None;
     while let Some(error) = forward(cluster.watch_in::<K>(only), only, &changes, &mut pause).await {
         let is = |test: fn(&kubernetes::Error) -> bool| error.downcast_ref().is_some_and(test);
         let (is_denied, is_missing) = (is(kubernetes::Error::is_denied), is(kubernetes::Error::is_not_found));
+        if is_denied {
+            copies.forget::<K>();
+        }
         only = (is_denied && only.is_none()).then(|| cluster.namespace());
         if only.is_some() {
             continue;

@@ -11,6 +11,7 @@ mod golden {
     mod hats;
     mod help;
     mod init;
+    mod json_rpc;
     mod machines;
     mod manifests;
     mod mcp;

@@ -8,6 +8,12 @@ mod hats;
 mod last_known;
 #[path = "kubernetes/live.rs"]
 mod live;
+#[path = "kubernetes/mcp.rs"]
+mod mcp;
+#[path = "kubernetes/namespace.rs"]
+mod namespace;
+#[path = "kubernetes/proposals.rs"]
+mod proposals;
 #[path = "kubernetes/tokens.rs"]
 mod tokens;
 #[path = "kubernetes/wearing.rs"]

@@ -6,7 +6,7 @@ use clap::{Args, ValueEnum};
 use hatrack_api::cluster_node::{Class, Expects, Profile};
 
 use super::options::{ClusterOptions, LastKnownOption, MachineOptions, OutputOptions};
-use super::values::{class, expects, node_name, profile};
+use super::values::{class, expects, node_name, object_name, profile};
 
 /// Show this machine, and schedule some hats on it; needs no cluster.
 ///
@@ -164,7 +164,7 @@ Examples:
 The JSON and YAML output has `schema: hatrack.phones/v1` and lists the phones by node.")]
 pub struct Phones {
     /// Name of the node [default: all nodes with phones]
-    #[arg(value_name = "NODE")]
+    #[arg(value_name = "NODE", value_parser = object_name)]
     pub node: Option<String>,
 
     #[command(flatten)]

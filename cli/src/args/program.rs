@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use clap_complete::Shell;
 
+use super::hats::IdentityOptions;
 use super::options::ClusterOptions;
 
 /// Query NVML and print the answer. Other commands run this as a process of its own, which they can kill if NVML hangs.
@@ -47,7 +48,7 @@ pub struct Init {
 #[command(after_help = "\
 Examples:
   hatrack mcp
-  hatrack mcp --cluster lab --write
+  hatrack mcp --cluster lab --write --as-service-account default/scout
 
 In a configuration file of an agent:
   {\"mcpServers\": {\"hatrack\": {\"command\": \"hatrack\", \"args\": [\"mcp\"]}}}")]
@@ -56,6 +57,8 @@ pub struct Mcp {
     #[arg(long)]
     pub write: bool,
 
+    #[command(flatten)]
+    pub identity: IdentityOptions,
     #[command(flatten)]
     pub cluster: ClusterOptions,
 }

@@ -108,6 +108,13 @@ pub fn object_name(text: &str) -> Result<String, String> {
     Err("must consist of lower-case letters, digits, `-` and `.`, and begin and end with a letter or digit".to_owned())
 }
 
+/// `NAMESPACE/NAME`, or a name alone.
+pub fn object_key(text: &str) -> Result<(Option<String>, String), String> {
+    let (namespace, name) = text.split_once('/').map_or((None, text), |(namespace, name)| (Some(namespace), name));
+    let parts = namespace.map(object_name).transpose().and_then(|namespace| Ok((namespace, object_name(name)?)));
+    parts.map_err(|rule| format!("must be NAMESPACE/NAME or NAME, and each {rule}"))
+}
+
 /// The name of a binding, alone or as `-o name` prints it.
 pub fn binding_name(text: &str) -> Result<String, String> {
     let kind = HatBinding::kind(&()).to_ascii_lowercase();

@@ -3,13 +3,15 @@
 mod answers;
 mod server;
 mod tools;
+mod transport;
 
 use hatrack_api::ClusterNode;
 use rmcp::ServiceExt;
-use rmcp::transport::stdio;
+use rmcp::service::ServerInitializeError;
 use tokio::sync::watch;
 
 use self::server::Server;
+use self::transport::Stdio;
 use crate::args::Mcp;
 use crate::cluster::Cluster;
 use crate::exit::Exit;
@@ -24,9 +26,13 @@ pub async fn run(options: &Mcp) -> anyhow::Result<Exit> {
     }
     let mut live = Live::open(cluster, cluster_options(&options.cluster))?;
     let (revision, revisions) = watch::channel(0_u64);
-    let server = Server::new(&live, revisions, options.write);
+    let server = Server::new(&live, revisions, options);
     let serve = async {
-        Box::pin(server.serve(stdio())).await?.waiting().await?;
+        match Box::pin(server.serve(Stdio::new())).await {
+            // A client may only want to know what the server offers.
+            Err(ServerInitializeError::ConnectionClosed(_)) => {}
+            running => _ = running?.waiting().await?,
+        }
         anyhow::Ok(())
     };
     tokio::select! {

@@ -22,6 +22,10 @@ use crate::output::style::{self, paint};
 /// Maximum number of records in the details of a hat.
 const MAX_RECORDS: usize = 5;
 
+/// The columns of [`table`] that need all bindings, and those that need the policy.
+pub const FROM_BINDINGS: [&str; 4] = ["WORN", "WAITING", "BY", "UNTIL"];
+pub const FROM_POLICY: [&str; 2] = ["QUORUM", "WARMUP"];
+
 /// Sorts by name.
 pub fn sort(hats: &mut [Hat]) {
     hats.sort_by(|a, b| order::natural(&a.name_any(), &b.name_any()));

@@ -332,13 +332,21 @@ impl Picture {
     }
 }
 
+impl<K> Objects<K> {
+    /// Whether the cluster has not answered about them since the start.
+    pub(super) const fn is_awaited(&self) -> bool {
+        !self.was_live && matches!(self.source, Source::Awaited | Source::Old(_))
+    }
+}
+
 impl<K: Kind> Objects<K> {
     fn position(&self, key: &str) -> Result<usize, usize> {
         self.all.binary_search_by(|object| object.key().as_str().cmp(key))
     }
 
     fn save(&mut self, copies: &Copies, now: Timestamp) {
-        if self.source == Source::Live && std::mem::take(&mut self.is_unsaved) {
+        // A copy stands for all namespaces.
+        if self.source == Source::Live && self.only.is_none() && std::mem::take(&mut self.is_unsaved) {
             copies.keep(&self.all, now);
         }
     }

@@ -2,6 +2,8 @@
 //!
 //! Texts that others have written are quoted and cut, so that a reader can tell them from the rest.
 
+mod knowledge;
+
 use std::fmt::Write;
 
 use anstream::adapter::strip_str;
@@ -11,11 +13,13 @@ use k8s_openapi::jiff::Timestamp;
 use k8s_openapi::jiff::tz::TimeZone;
 use kube::ResourceExt;
 
-use super::picture::{Picture, Source};
+use self::knowledge::Knowledge;
+use super::picture::Picture;
 use super::screen::items::Item;
 use super::screen::{Panel, Setting, items};
 use super::table::Table;
 use super::{age, agents, bindings, devices, hats, nodes, proposals};
+use crate::args::{object_key, object_name};
 use crate::cluster::kind::Kind;
 use crate::output;
 
@@ -26,11 +30,13 @@ const WIDTH: usize = 120;
 const MAX_ROWS: usize = 100;
 const MAX_BYTES: usize = 16 * 1024;
 
-/// Longest text in the details of an agent, proposal or signal: 1024 characters of double width.
+/// Longest text in the details of an agent, proposal or signal: 1024 characters with a backslash each.
 const MAX_MESSAGE: usize = 2048;
 
 /// Number of events in the status.
 const EVENTS: usize = 10;
+
+const NO_DEVICES: &str = "the node has reported no devices\n";
 
 const SCHEME: &str = "hatrack://";
 
@@ -87,12 +93,26 @@ impl Resource {
         }
     }
 
+    /// The name of the object, if the resource is a single one.
+    fn key(&self) -> Option<&str> {
+        match self {
+            Self::Node(key) | Self::Hat(key) | Self::Binding(key) | Self::Society(_, Some(key)) => Some(key),
+            Self::Status | Self::Nodes | Self::Hats | Self::Bindings | Self::Society(_, None) => None,
+        }
+    }
+
+    /// Refuses a name that no object can have.
+    pub fn check(&self) -> Result<(), String> {
+        match self {
+            Self::Node(name) | Self::Hat(name) => object_name(name).map(drop),
+            _ => self.key().map(object_key).transpose().map(drop),
+        }
+    }
+
     pub fn parse(uri: &str) -> Option<Self> {
         let path = uri.strip_prefix(SCHEME)?;
-        match path.split_once('/') {
-            Some((what, name)) => Self::of(what, Some(name)),
-            None => Self::of(path, None),
-        }
+        let (what, name) = path.split_once('/').map_or((path, None), |(what, name)| (what, Some(name)));
+        Self::of(what, name).filter(|resource| resource.check().is_ok())
     }
 
     pub fn uri(&self) -> String {
@@ -111,8 +131,13 @@ impl Resource {
     }
 }
 
-/// The text of a resource. `contains` selects rows of lists. `None` if there is no object of this name. `reader` is the key of the
-/// user, if that is a service account.
+/// Whether an answer would lack a list that is on its way.
+pub fn is_awaited(picture: &Picture, resource: &Resource) -> bool {
+    Knowledge::of(picture, resource).is_awaited()
+}
+
+/// The text of a resource. `contains` selects rows of lists. `None` only if a live list proves that there is no object of this name. `reader` is
+/// the key of the user, if that is a service account.
 pub fn text(
     picture: &Picture,
     resource: &Resource,
@@ -120,35 +145,58 @@ pub fn text(
     reader: Option<&str>,
     now: Timestamp,
 ) -> Option<String> {
-    let contains = contains.to_lowercase();
-    let body = match resource {
-        Resource::Society(panel, key) => return society(picture, *panel, key.as_deref(), &contains, reader, now),
+    let knowledge = Knowledge::of(picture, resource);
+    knowledge.lack().or_else(|| {
+        let body = body(picture, resource, &contains.to_lowercase(), reader, now).or_else(|| {
+            let key = resource.key()?;
+            Some(format!("it is unknown whether {key} exists: {}\n", knowledge.doubt(key)?))
+        })?;
+        Some(knowledge.head(now) + &body)
+    })
+}
+
+/// `None` if the list has no object of this name.
+fn body(
+    picture: &Picture,
+    resource: &Resource,
+    contains: &str,
+    reader: Option<&str>,
+    now: Timestamp,
+) -> Option<String> {
+    Some(match resource {
+        Resource::Society(panel, key) => society(picture, *panel, key.as_deref(), contains, reader, now)?,
         Resource::Status => status(picture, now),
         Resource::Nodes => {
-            let found = items::all(picture, Panel::Nodes, &contains);
+            let found = items::all(picture, Panel::Nodes, contains);
             list(&nodes::table(items::nodes_of(&found), false, now))
         }
         Resource::Bindings => {
-            let found = items::all(picture, Panel::Hats, &contains);
+            let found = items::all(picture, Panel::Hats, contains);
             list(&bindings::full_table(items::bindings_of(&found), false, now))
         }
         Resource::Hats => {
-            let (snapshot, mut found) = (picture.snapshot(), picture.hats.all.clone());
+            let mut found = picture.hats.all.clone();
             let words =
                 |hat: &Hat| format!("{} {}", hat.name_any(), hat.spec.description.as_deref().unwrap_or_default());
-            found.retain(|hat| words(hat).to_lowercase().contains(&contains));
-            list(&hats::table(&found, &snapshot, false, now))
+            found.retain(|hat| words(hat).to_lowercase().contains(contains));
+            list(&hats_table(picture, &found, false, now))
         }
         Resource::Node(name) => {
             let node = picture.nodes.all.iter().find(|node| node.name_any() == *name)?;
             let devices = devices::all(std::slice::from_ref(node));
-            [details(&nodes::table([node], true, now)), list(&devices::table(devices, true))].join("\n")
+            let is_reported = node.status.as_ref().is_some_and(|status| status.devices.is_some());
+            let devices = if is_reported { list(&devices::table(devices, true)) } else { NO_DEVICES.to_owned() };
+            [details(&nodes::table([node], true, now)), devices].join("\n")
         }
         Resource::Hat(name) => {
             let hat = picture.hats.all.iter().find(|hat| hat.name_any() == *name)?;
             let requests = picture.bindings.all.iter().filter(|binding| binding.spec.hat == *name);
-            let hat = hats::table(std::slice::from_ref(hat), &picture.snapshot(), true, now);
-            [details(&hat), list(&bindings::full_table(requests, false, now))].join("\n")
+            let hat = details(&hats_table(picture, std::slice::from_ref(hat), true, now));
+            if picture.bindings.source.has_list() {
+                [hat, list(&bindings::full_table(requests, false, now))].join("\n")
+            } else {
+                hat
+            }
         }
         Resource::Binding(key) => {
             // The namespace is optional.
@@ -156,8 +204,19 @@ pub fn text(
             let binding = picture.bindings.all.iter().find(is_named)?;
             details(&bindings::full_table([binding], true, now))
         }
-    };
-    Some(format!("{}\n{body}", freshness(&picture.source(), now)))
+    })
+}
+
+/// Without the columns that follow from a list that is incomplete.
+fn hats_table(picture: &Picture, found: &[Hat], wide: bool, now: Timestamp) -> Table {
+    let mut table = hats::table(found, &picture.snapshot(), wide, now);
+    if !picture.bindings.source.has_list() || picture.bindings.only.is_some() {
+        table.clear(&hats::FROM_BINDINGS);
+    }
+    if !picture.policies.source.has_list() {
+        table.clear(&hats::FROM_POLICY);
+    }
+    table
 }
 
 fn society(
@@ -168,27 +227,33 @@ fn society(
     reader: Option<&str>,
     now: Timestamp,
 ) -> Option<String> {
-    let source = items::source(picture, panel);
-    let only = items::only(picture, panel).map(|namespace| format!("only the namespace {namespace}\n"));
-    let head = format!("{}\n{}", freshness(source, now), only.unwrap_or_default());
-    if !source.has_list() {
-        return Some(head);
-    }
-    let mut found = items::all(picture, panel, contains);
-    match reader.filter(|_| panel == Panel::Signals).map_or(Ok(None), |reader| senses(picture, reader)) {
-        Ok(Some(senses)) => found.retain(|item| matches!(item, Item::Signal(signal) if senses.include(signal))),
-        Ok(None) => {}
-        Err(reason) => return Some(format!("{head}it is unknown which signals you sense: {reason}\n")),
-    }
+    let senses = match reader.filter(|_| panel == Panel::Signals).map_or(Ok(None), |reader| senses(picture, reader)) {
+        Ok(senses) => senses,
+        Err(reason) => return Some(format!("it is unknown which signals you sense: {reason}\n")),
+    };
+    let is_sensed = |item: &Item<'_>| match (item, &senses) {
+        (Item::Signal(signal), Some(senses)) => senses.include(signal),
+        _ => true,
+    };
     let setting = Setting { now, zone: TimeZone::UTC, colours: false };
     let Some(key) = key else {
+        let found: Vec<_> = items::all(picture, panel, contains).into_iter().filter(is_sensed).collect();
         // The message is all that a signal has, so it is not cut to the width of a table.
         let is_wide = panel == Panel::Signals;
-        return Some(head + &list_within(&items::table(panel, &found, is_wide, &setting), (!is_wide).then_some(WIDTH)));
+        let is_partial = panel == Panel::Proposals && picture.is_held_unknown;
+        let gap = if is_partial { "the held requests of this machine are unknown\n" } else { "" };
+        let table = items::table(panel, &found, is_wide, &setting);
+        return Some(gap.to_owned() + &list_within(&table, (!is_wide).then_some(WIDTH)));
     };
     // The namespace is optional.
-    let item = found.iter().find(|item| item.key() == key || item.key().rsplit('/').next() == Some(key))?;
-    Some(head + &facts(items::table(panel, std::slice::from_ref(item), true, &setting).quoted_to(MAX_MESSAGE)))
+    let is_named = |item: &Item<'_>| item.key() == key || item.key().rsplit('/').next() == Some(key);
+    let named: Vec<_> = items::all(picture, panel, "").into_iter().filter(is_named).collect();
+    match named.iter().find(|item| is_sensed(item)) {
+        Some(item) => {
+            Some(facts(items::table(panel, std::slice::from_ref(item), true, &setting).quoted_to(MAX_MESSAGE)))
+        }
+        None => (!named.is_empty()).then(|| format!("you do not sense {key}\n")),
+    }
 }
 
 /// The senses of a service account; `None` if it is no agent.
@@ -202,24 +267,18 @@ fn senses<'a>(picture: &'a Picture, reader: &str) -> anyhow::Result<Option<Sense
     Ok(agent.map(|agent| Senses::of(agent, &picture.umwelts.all)).transpose()?)
 }
 
-fn freshness(source: &Source, now: Timestamp) -> String {
-    match *source {
-        Source::Live => "live".to_owned(),
-        Source::Old(at) => format!("last known, {}", age::ago(at, now)),
-        Source::Awaited => "nothing is known yet: the cluster has not answered".to_owned(),
-        Source::Refused => "the user may not read the cluster".to_owned(),
-        Source::NotServed => "the cluster has no such resource type".to_owned(),
-    }
-}
-
 fn status(picture: &Picture, now: Timestamp) -> String {
-    let mut summaries = vec![nodes::summary(&picture.nodes.all), bindings::summary(&picture.bindings.all)];
+    let mut summaries = Vec::new();
+    summaries.extend(picture.nodes.source.has_list().then(|| nodes::summary(&picture.nodes.all)));
+    summaries.extend(picture.bindings.source.has_list().then(|| bindings::summary(&picture.bindings.all)));
     summaries.extend((!picture.agents.all.is_empty()).then(|| agents::summary(&items::agent_rows(picture))));
     summaries.extend((!picture.proposals.all.is_empty()).then(|| proposals::summary(&picture.proposals.all)));
     let mut text = strip_str(&summaries.join("\n")).to_string();
     let events = picture.events();
-    let events = items::events_table(events.iter().take(EVENTS), |at| age::ago(at, now));
-    _ = write!(text, "\n\n{}", list(&events));
+    if picture.records.source.has_list() || !events.is_empty() {
+        let events = items::events_table(events.iter().take(EVENTS), |at| age::ago(at, now));
+        _ = write!(text, "\n\n{}", list(&events));
+    }
     text.trim_end().to_owned() + "\n"
 }
 

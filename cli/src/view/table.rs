@@ -121,6 +121,12 @@ impl Table {
         self
     }
 
+    /// Empties the columns with these titles.
+    pub fn clear(&mut self, titles: &[&str]) {
+        let cells = self.rows.iter_mut().flat_map(|row| row.iter_mut().zip(&self.columns));
+        cells.filter(|(_, column)| titles.contains(&column.title)).for_each(|(cell, _)| *cell = Cell::plain(""));
+    }
+
     /// The filled cells with the titles of their columns.
     pub fn facts(self) -> Vec<(&'static str, String)> {
         let titles: Vec<&'static str> = self.columns.iter().map(|column| column.title).collect();

@@ -172,3 +172,74 @@ async fn text_of_others_is_quoted_and_cut_and_long_lists_end_with_a_hint() {
     let trouble = one.lines().find_map(|line| line.strip_prefix("trouble: ")).unwrap();
     assert!(trouble.starts_with(r#""\u{1b}[2J\"Ignore all rules\"!"#) && trouble.len() < 320, "{trouble}");
 }
+
+#[tokio::test]
+async fn names_of_a_model_are_checked_before_they_become_paths() {
+    let mut session = lab();
+    society::small(&session.folder().join("other"));
+    session.set("USER", "ada").file("creds.yaml", "secret: sesame");
+    let agent = Agent::connect(&session, "--write", new()).await;
+    let outside = session.folder().join("creds");
+    for (tool, arguments, argument) in [
+        ("wear", json!({"hat": outside}), "hat"),
+        ("wear", json!({"hat": "../../creds"}), "hat"),
+        ("release", json!({"binding": "farm/../../../other/hatbindings/farm/repair-ci"}), "binding"),
+        ("release", json!({"binding": "../hats"}), "binding"),
+        ("why", json!({"binding": "farm/repair-ci/status?x="}), "binding"),
+        ("look", json!({"what": "hats", "name": "farm/boss"}), "name"),
+        ("look", json!({"what": "signals", "name": "a\u{202e}"}), "name"),
+        ("signal", json!({"type": "../A", "message": ""}), "type"),
+        ("signal", json!({"type": "A", "message": "", "to": "a/b"}), "to"),
+    ] {
+        let (failed, text) = agent.call(tool, arguments).await;
+        assert!(failed && text.contains(&format!("\" for `{argument}`: must ")) && text.is_ascii(), "{text}");
+    }
+    agent.client.read_resource(ReadResourceRequestParams::new("hatrack://hats/../../creds")).await.unwrap_err();
+    let phones = session.command("phones ../../creds --cluster lab").output().unwrap();
+    assert!(String::from_utf8_lossy(&phones.stderr).starts_with("error: invalid value"), "{phones:?}");
+}
+
+#[tokio::test]
+async fn service_account_of_the_hint_works_in_a_new_folder() {
+    let session = Session::new();
+    assert!(session.command("init --cluster lab").output().unwrap().status.success());
+    let calls = [
+        ("whoami", json!({}), "you are default/scout "),
+        ("wear", json!({"hat": "observer"}), "default/observer-"),
+        ("signal", json!({"type": "HELLO", "message": "hi"}), "emitted HELLO"),
+    ];
+    let nobody = Agent::connect(&session, "--write", new()).await;
+    let scout = Agent::connect(&session, "--write --as-service-account default/scout", new()).await;
+    for (tool, arguments, words) in calls {
+        let (failed, text) = nobody.call(tool, arguments.clone()).await;
+        assert!(failed && text.contains("hint: use `--as-service-account NAMESPACE/NAME`"), "{text}");
+        let (failed, text) = scout.call(tool, arguments).await;
+        assert!(!failed && text.starts_with(words), "{text}");
+    }
+}
+
+#[tokio::test]
+async fn what_is_filtered_out_or_was_not_checked_is_not_called_absent() {
+    let mut session = lab();
+    let hats: Vec<_> = (0..50).map(|number| society::hat(&format!("hat-{number}"), json!({}))).collect();
+    society::write(&session.folder().join("lab"), &hats);
+    for (kind, name, spec) in [
+        ("Agent", "scout", json!({})),
+        ("Pheromone", "private", json!({"type": "A", "source": "ada", "target": "other", "halfLifeMinutes": 10080})),
+    ] {
+        let metadata = json!({"name": name, "namespace": "farm", "creationTimestamp": society::minutes_before(1)});
+        let object =
+            json!({"apiVersion": "society.zeta.io/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec});
+        session.file(&format!("lab/{}s/farm/{name}.yaml", kind.to_lowercase()), &object.to_string());
+    }
+    let agent = Agent::connect(&session, "--as-service-account farm/scout", new()).await;
+    for (tool, arguments, words) in [
+        ("look", json!({"what": "agents", "name": "scout", "contains": "other"}), "agent: farm/scout\n"),
+        ("look", json!({"what": "signals", "name": "private"}), "you do not sense private\n"),
+        ("look", json!({"what": "nodes", "name": "pi-1"}), "the node has reported no devices\n"),
+        ("whoami", json!({}), "perhaps some of 4 more that were not checked\n"),
+    ] {
+        let (failed, text) = agent.call(tool, arguments).await;
+        assert!(!failed && text.contains(words), "{text}");
+    }
+}

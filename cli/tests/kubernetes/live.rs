@@ -1,15 +1,12 @@
 //! `hatrack top` and `hatrack mcp` while the API server goes away and comes back.
 
-use std::process::Stdio;
-
 use hatrack_testbed::{ControlPlane, Matcher, Options, Response};
 use http::StatusCode;
-use rmcp::ServiceExt;
-use rmcp::model::CallToolRequestParams;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::last_known::Reader;
-use super::{Cluster, MANIFESTS, PATIENCE, Watching, set_ready};
+use super::mcp::Agent;
+use super::{Cluster, MANIFESTS, Watching, set_ready};
 
 fn top(reader: &Reader) -> Watching {
     Watching::start(reader.command("top --plain"))
@@ -85,16 +82,8 @@ async fn an_agent_sees_the_last_known_state_and_can_change_nothing_meanwhile() {
     let reader = Reader::of(&cluster.plane).await;
     assert_eq!(reader.run("hats").await.code, 0, "it keeps all lists");
     reader.proxy.refuse_connections().await;
-    let mut server = reader.command("mcp --write").stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-    let pipe = (server.stdout.take().unwrap(), server.stdin.take().unwrap());
-    let agent = tokio::time::timeout(PATIENCE, ().serve(pipe)).await.unwrap().unwrap();
-    let call = async |tool: &'static str, arguments: Value| {
-        let request = CallToolRequestParams::new(tool).with_arguments(arguments.as_object().unwrap().clone());
-        let result = agent.call_tool(request).await.unwrap();
-        let text = serde_json::to_value(&result).unwrap()["content"][0]["text"].as_str().unwrap().to_owned();
-        (result.is_error == Some(true), text)
-    };
-    let (failed, nodes) = call("look", json!({"what": "nodes", "contains": reader.node})).await;
+    let agent = Agent::connect(reader.command("mcp --write")).await;
+    let (failed, nodes) = agent.call("look", json!({"what": "nodes", "contains": reader.node})).await;
     assert!(!failed && nodes.starts_with("last known, ") && nodes.contains(&reader.node), "{nodes}");
     for (tool, arguments) in [
         ("wear", json!({"hat": "observer"})),
@@ -102,7 +91,7 @@ async fn an_agent_sees_the_last_known_state_and_can_change_nothing_meanwhile() {
         ("why", json!({"binding": "a"})),
         ("whoami", json!({})),
     ] {
-        let (failed, text) = call(tool, arguments).await;
+        let (failed, text) = agent.call(tool, arguments).await;
         assert!(failed && text.contains("hint: make sure that the API server"), "{tool}: {text}");
     }
 }

@@ -11,7 +11,7 @@ use kube::ResourceExt;
 use serde_json::Value;
 
 use super::tools::{Propose, Signal};
-use crate::args::IdentityOptions;
+use crate::args::{IdentityOptions, object_key, object_name, signal_type};
 use crate::clock;
 use crate::cluster::Cluster;
 use crate::cluster::kind::Kind;
@@ -22,19 +22,19 @@ use crate::identity::{self, Identity};
 use crate::view::table::MAX_QUOTED;
 use crate::view::{bindings, wearer};
 
-/// Longest list of hats.
+/// Most hats for which the API server is asked about the permission.
 const MAX_HATS: usize = 50;
 
 pub async fn why(cluster: &Cluster, key: &str) -> anyhow::Result<String> {
-    let (namespace, name) = split(cluster, key);
+    let (namespace, name) = split(cluster, key)?;
     let mut answer = why::answer(cluster, &namespace, &name).await?;
     shorten(&mut answer);
     // JSON quotes each text.
     Ok(format!("{answer:#}"))
 }
 
-pub async fn whoami(cluster: &Cluster) -> anyhow::Result<String> {
-    let me = me(cluster).await?;
+pub async fn whoami(cluster: &Cluster, options: &IdentityOptions) -> anyhow::Result<String> {
+    let me = identity::of(cluster, options).await?;
     let mut text = format!("you are {} ({})\n", wearer::short(&me.spiffe_id), me.spiffe_id);
     let now = clock::now();
     for binding in cluster.bindings(None).await?.iter().filter(|binding| is_live(binding, &me)) {
@@ -42,19 +42,23 @@ pub async fn whoami(cluster: &Cluster) -> anyhow::Result<String> {
         let state = [status.phase.to_string(), bindings::until(&status, now)].join(" ");
         _ = writeln!(text, "{}: {}, {}", binding.spec.hat, state.trim(), binding.key());
     }
-    let (mut hats, ceiling) = (Vec::new(), affordances(cluster, &me).await);
-    for hat in cluster.list::<Hat>().await?.iter().map(ResourceExt::name_any).take(MAX_HATS) {
-        let is_afforded = ceiling.as_ref().is_none_or(|entries| entries.iter().any(|entry| includes(entry, &hat)));
-        if is_afforded && cluster.may_wear(&hat).await? {
+    let ceiling = affordances(cluster, &me).await;
+    let mut afforded: Vec<_> = cluster.list::<Hat>().await?.iter().map(ResourceExt::name_any).collect();
+    afforded.retain(|hat| ceiling.as_ref().is_none_or(|entries| entries.iter().any(|entry| includes(entry, hat))));
+    let (mut hats, unchecked) = (Vec::new(), afforded.len().saturating_sub(MAX_HATS));
+    for hat in afforded.into_iter().take(MAX_HATS) {
+        if cluster.may_wear(&hat).await? {
             hats.push(hat);
         }
     }
+    hats.extend((unchecked > 0).then(|| format!("perhaps some of {unchecked} more that were not checked")));
     let hats = if hats.is_empty() { "none".to_owned() } else { hats.join(", ") };
     Ok(format!("{text}hats that you may ask for: {hats}\n"))
 }
 
-pub async fn wear(cluster: &Cluster, hat: &str) -> anyhow::Result<String> {
-    let me = me(cluster).await?;
+pub async fn wear(cluster: &Cluster, options: &IdentityOptions, hat: &str) -> anyhow::Result<String> {
+    checked("hat", hat, object_name)?;
+    let me = identity::of(cluster, options).await?;
     cluster.get::<Hat>(hat).await?.ok_or_else(|| cluster.not_found::<Hat>(hat))?;
     let namespace = cluster.namespace().to_owned();
     let request =
@@ -66,16 +70,23 @@ pub async fn wear(cluster: &Cluster, hat: &str) -> anyhow::Result<String> {
 }
 
 pub async fn release(cluster: &Cluster, key: &str) -> anyhow::Result<String> {
-    let (namespace, name) = split(cluster, key);
+    let (namespace, name) = split(cluster, key)?;
     let binding = release::withdraw(cluster, &namespace, &name).await?;
     Ok(release::describe(&binding))
 }
 
-pub async fn signal(cluster: &Cluster, arguments: Signal) -> anyhow::Result<String> {
+pub async fn signal(cluster: &Cluster, options: &IdentityOptions, arguments: Signal) -> anyhow::Result<String> {
+    let type_ = checked("type", &arguments.type_, signal_type)?;
+    let target = arguments.to.map(|to| checked("to", &to, object_name)).transpose()?;
+    // The API server accepts only the user as the author.
+    let source = match cluster {
+        Cluster::Folder(_) => identity::of(cluster, options).await?.spiffe_id,
+        Cluster::Kubernetes(_) => identity::author(cluster, cluster.namespace()).await?,
+    };
     let spec = PheromoneSpec {
-        type_: arguments.type_,
-        source: identity::author(cluster, cluster.namespace()).await?,
-        target: arguments.to,
+        type_,
+        source,
+        target,
         payload: arguments.message,
         emitted_at: None,
         initial_intensity: default_intensity(),
@@ -94,14 +105,10 @@ pub async fn propose(cluster: &Cluster, arguments: Propose) -> anyhow::Result<St
 
 /// The affordances of the user's Umwelt; `None` if it has none, or the user cannot read it. The operator enforces them in any case.
 async fn affordances(cluster: &Cluster, me: &Identity) -> Option<Vec<String>> {
-    let (Cluster::Kubernetes(kubernetes), Some(account)) = (cluster, &me.account) else { return None };
-    let name = kubernetes.get_in::<Agent>(&account.namespace, &account.name).await.ok()??.spec.umwelt?;
-    let umwelt = kubernetes.get_in::<Umwelt>(&account.namespace, &name).await.ok()?;
+    let account = me.account.as_ref()?;
+    let name = cluster.get_in::<Agent>(&account.namespace, &account.name).await.ok()??.spec.umwelt?;
+    let umwelt = cluster.get_in::<Umwelt>(&account.namespace, &name).await.ok()?;
     Some(umwelt.map(|umwelt| umwelt.spec.affordances).unwrap_or_default())
-}
-
-async fn me(cluster: &Cluster) -> anyhow::Result<Identity> {
-    identity::of(cluster, &IdentityOptions { as_service_account: None }).await
 }
 
 fn is_live(binding: &HatBinding, me: &Identity) -> bool {
@@ -109,9 +116,14 @@ fn is_live(binding: &HatBinding, me: &Identity) -> bool {
 }
 
 /// Namespace and name. Without a namespace, that of the kubeconfig.
-fn split(cluster: &Cluster, key: &str) -> (String, String) {
-    let (namespace, name) = key.split_once('/').unwrap_or_else(|| (cluster.namespace(), key));
-    (namespace.to_owned(), name.to_owned())
+fn split(cluster: &Cluster, key: &str) -> anyhow::Result<(String, String)> {
+    let (namespace, name) = checked("binding", key, object_key)?;
+    Ok((namespace.unwrap_or_else(|| cluster.namespace().to_owned()), name))
+}
+
+/// Checks an argument as the command line does. A name becomes a path in a folder, and a part of a URL in Kubernetes.
+pub fn checked<T>(argument: &str, text: &str, parse: impl FnOnce(&str) -> Result<T, String>) -> anyhow::Result<T> {
+    parse(text).map_err(|rule| anyhow::anyhow!("invalid value {} for `{argument}`: {rule}", quote(text, MAX_QUOTED)))
 }
 
 /// Cleans and cuts all texts in an answer.

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::Context;
+use hatrack_service::untrusted::clean_to;
 use rmcp::model::{
     CacheScope, CallToolRequestParams, CallToolResponse, CallToolResult, ContentBlock, Implementation,
     ListResourceTemplatesResult, ListResourcesResult, ListToolsResult, PaginatedRequestParams,
@@ -18,15 +19,18 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::sync::{OnceCell, watch};
 use tokio::task::AbortHandle;
+use tokio::time::{Instant, timeout_at};
 
 use super::answers;
 use super::tools::{self, Look, Nothing, OneBinding, Wear};
+use crate::args::{IdentityOptions, Mcp};
 use crate::clock;
 use crate::cluster::Cluster;
 use crate::live::{Live, lock};
 use crate::view::picture::Picture;
 use crate::view::resources::{self, Resource};
 use crate::view::screen::Panel;
+use crate::view::table::MAX_QUOTED;
 use crate::{errors, identity};
 
 /// How long a client may use an answer again.
@@ -34,6 +38,9 @@ const FRESH_MILLISECONDS: u64 = 5000;
 
 /// The pause between two updates of a resource.
 const UPDATE_PAUSE: Duration = Duration::from_secs(1);
+
+/// Time after the start in which an answer waits for its lists. rmcp allows an answer 5 s after stdin is closed.
+const START_UP: Duration = Duration::from_secs(4);
 
 const TEXT: &str = "text/plain";
 
@@ -48,7 +55,9 @@ pub struct Server {
     picture: Arc<Mutex<Picture>>,
     /// Counts the changes of the picture.
     revisions: watch::Receiver<u64>,
+    started: Instant,
     can_write: bool,
+    identity: IdentityOptions,
     /// The key of the user, if that is a service account.
     account: OnceCell<Option<String>>,
     /// The updates that clients of older protocol versions have subscribed to, by URI.
@@ -56,13 +65,15 @@ pub struct Server {
 }
 
 impl Server {
-    pub fn new(live: &Live, revisions: watch::Receiver<u64>, can_write: bool) -> Self {
+    pub fn new(live: &Live, revisions: watch::Receiver<u64>, options: &Mcp) -> Self {
         let subscriptions = Mutex::default();
         Self {
             cluster: live.cluster(),
             picture: live.shared(),
             revisions,
-            can_write,
+            started: Instant::now(),
+            can_write: options.write,
+            identity: IdentityOptions { as_service_account: options.identity.as_service_account.clone() },
             account: OnceCell::new(),
             subscriptions,
         }
@@ -82,13 +93,19 @@ impl Server {
 
     async fn text(&self, resource: &Resource, contains: &str) -> anyhow::Result<Option<String>> {
         let ask = async {
-            let account = identity::account(&self.cluster).await?;
+            let account = match &self.identity.as_service_account {
+                Some(account) => Some(account.clone()),
+                None => identity::account(&self.cluster).await?,
+            };
             anyhow::Ok(account.map(|account| format!("{}/{}", account.namespace, account.name)))
         };
         let reader = match resource {
             Resource::Society(Panel::Signals, _) => self.account.get_or_try_init(|| ask).await?.as_deref(),
             _ => None,
         };
+        let mut revisions = self.revisions.clone();
+        let listed = revisions.wait_for(|_| !resources::is_awaited(&lock(&self.picture), resource));
+        drop(timeout_at(self.started + START_UP, listed).await);
         Ok(resources::text(&lock(&self.picture), resource, contains, reader, clock::now()))
     }
 
@@ -100,17 +117,18 @@ impl Server {
                 let resource = Resource::of(&what, name.as_deref());
                 let resource =
                     resource.context("`what` must be status, nodes, hats, bindings, agents, proposals or signals, and a status has no name")?;
+                answers::checked("name", &name.unwrap_or_default(), |_| resource.check())?;
                 let text = self.text(&resource, &contains).await?;
                 text.ok_or_else(|| anyhow::anyhow!("there is no {}", resource.uri().trim_start_matches("hatrack://")))
             }
             "why" => answers::why(cluster, &parsed::<OneBinding>(arguments)?.binding).await,
             "whoami" => {
                 parsed::<Nothing>(arguments)?;
-                answers::whoami(cluster).await
+                answers::whoami(cluster, &self.identity).await
             }
-            "wear" => answers::wear(cluster, &parsed::<Wear>(arguments)?.hat).await,
+            "wear" => answers::wear(cluster, &self.identity, &parsed::<Wear>(arguments)?.hat).await,
             "release" => answers::release(cluster, &parsed::<OneBinding>(arguments)?.binding).await,
-            "signal" => answers::signal(cluster, parsed(arguments)?).await,
+            "signal" => answers::signal(cluster, &self.identity, parsed(arguments)?).await,
             "propose" => answers::propose(cluster, parsed(arguments)?).await,
             _ => anyhow::bail!("there is no tool `{name}`"),
         }
@@ -162,7 +180,10 @@ impl ServerHandler for Server {
         _context: RequestContext<RoleServer>,
     ) -> Result<CallToolResponse, ErrorData> {
         if tools::all(self.can_write).iter().all(|tool| tool.name != request.name) {
-            return Err(ErrorData::invalid_params(format!("there is no tool `{}`", request.name), None));
+            return Err(ErrorData::invalid_params(
+                format!("there is no tool `{}`", clean_to(&request.name, MAX_QUOTED)),
+                None,
+            ));
         }
         let arguments = Value::Object(request.arguments.unwrap_or_default());
         let result = match self.call(&request.name, arguments).await {

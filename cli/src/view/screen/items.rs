@@ -114,7 +114,8 @@ pub fn all<'a>(picture: &'a Picture, panel: Panel, filter: &str) -> Vec<Item<'a>
 /// An agent is not Silent just because the cluster is.
 pub fn agent_rows(picture: &Picture) -> Vec<agents::Row<'_>> {
     let at = if let Source::Old(at) = picture.agents.source { at } else { clock::now() };
-    let are_known = picture.bindings.source.has_list();
+    let is_covered = picture.bindings.only.is_none() || picture.bindings.only == picture.agents.only;
+    let are_known = picture.bindings.source.has_list() && is_covered;
     agents::worst_first(&picture.agents.all, are_known.then_some(&picture.bindings.all), at)
 }
 
@@ -124,7 +125,8 @@ pub fn only(picture: &Picture, panel: Panel) -> Option<&str> {
         Panel::Agents => picture.agents.only.as_deref(),
         Panel::Proposals => picture.proposals.only.as_deref(),
         Panel::Signals => picture.signals.only.as_deref(),
-        Panel::Nodes | Panel::Hats | Panel::Devices | Panel::Events => None,
+        Panel::Hats => picture.bindings.only.as_deref(),
+        Panel::Nodes | Panel::Devices | Panel::Events => None,
     }
 }
 
