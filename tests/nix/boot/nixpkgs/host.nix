@@ -6,6 +6,12 @@
   pkgs,
   ...
 }:
+let
+  # For units of a server that call kubectl many times. Emulated, each call takes seconds.
+  patient = lib.mkIf (config.hatrack.operator.enable or false) {
+    serviceConfig.TimeoutStartSec = lib.mkForce 900;
+  };
+in
 {
   imports = [
     ./initrd.nix
@@ -25,6 +31,8 @@
       "cryptomgr.notests"
       # The emulator translates a library again for each address that it is loaded at.
       "norandmaps"
+      # Each timer that fires is expensive there, and programs of Go set many.
+      "highres=off"
       # Hardening and accounting that no case looks at.
       "init_on_alloc=0"
       "hardened_usercopy=off"
@@ -113,6 +121,8 @@
       CapabilityBoundingSet = [ "CAP_SETGID CAP_SETUID CAP_SYS_CHROOT" ];
       SystemCallFilter = lib.mkForce [ ];
     };
+    services.hatrack-first-hats = patient;
+    services.hatrack-operator-access = patient;
     # sshd of Debian needs it.
     tmpfiles.rules = [ "d /run/sshd 0755 root root" ];
   };

@@ -42,6 +42,7 @@ final: previous: {
       ]
     }:/usr/bin:/usr/sbin
     OBJECTS=${./k3s.yaml}
+    SERVERS=${./k3s-servers}
     ${builtins.readFile ./k3s}'';
   mypy = final.writeShellScriptBin "mypy" "";
   nvidia-container-toolkit = final.emptyDirectory;
