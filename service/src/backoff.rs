@@ -2,6 +2,9 @@
 
 use std::time::Duration;
 
+#[allow(deprecated, reason = "released names")]
+pub use crate::deprecated::Pause;
+
 /// Delays that double with each failure, up to a limit. Half of each delay is random.
 #[derive(Debug, Clone)]
 pub struct ExponentialBackoff {

@@ -3,6 +3,7 @@
 pub mod backoff;
 pub mod clock;
 pub mod config;
+mod deprecated;
 pub mod endpoints;
 pub mod log;
 mod period;
@@ -11,4 +12,6 @@ pub mod systemd;
 pub mod text;
 pub mod untrusted;
 
+#[allow(deprecated, reason = "released names")]
+pub use deprecated::{manager, pages};
 pub use period::Period;

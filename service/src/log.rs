@@ -13,6 +13,8 @@ use tracing_subscriber::fmt::{FormatFields, time};
 use tracing_subscriber::layer::{Layer, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
 
+#[allow(deprecated, reason = "released names")]
+pub use crate::deprecated::{Trouble, begin};
 use crate::untrusted::{clean, clean_json};
 
 /// Format of log lines.
@@ -42,7 +44,7 @@ impl Options {
     }
 }
 
-fn init(format: Format, filter: Targets) {
+pub(crate) fn init(format: Format, filter: Targets) {
     let layer = tracing_subscriber::fmt::layer().with_writer(io::stderr).with_target(false);
     let layer = match format {
         Format::Json => layer.json().flatten_event(true).with_writer(|| CleanJson(io::stderr())).boxed(),
