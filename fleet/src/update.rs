@@ -4,6 +4,8 @@ mod baseline;
 mod lease;
 mod machine;
 mod plan;
+#[cfg(test)]
+mod released;
 mod remote;
 mod rollout;
 #[cfg(test)]

@@ -5,6 +5,7 @@
 mod netboot;
 mod power;
 mod pull;
+mod released;
 mod update;
 
 use hatrack_fake_fleet::{Desk, Lan};

@@ -9,6 +9,7 @@ mod nats;
 mod orders;
 mod persons;
 mod radicle;
+mod released;
 mod requests;
 mod usb;
 

@@ -48,6 +48,11 @@ fn plural(kind: &str) -> &'static str {
         "HatBinding" => "hatbindings",
         "HatPolicy" => "hatpolicies",
         "HatSwap" => "hatswaps",
+        "Agent" => "agents",
+        "Memory" => "memories",
+        "Pheromone" => "pheromones",
+        "Proposal" => "proposals",
+        "Umwelt" => "umwelts",
         other => panic!("{other} is no kind of ours"),
     }
 }
@@ -89,6 +94,45 @@ async fn cluster_of_the_release_continues_with_the_current_operator() {
     // The release owned each field of a status, which is now owned as a whole.
     bindings.delete("lookout", &DeleteParams::default()).await.unwrap();
     gone(&bindings, "lookout").await;
+}
+
+/// No operator runs, because it would let signals fade and proposals expire. `society/tests` has its decisions at the time of the record.
+#[tokio::test]
+async fn objects_of_ai_agents_of_the_releases_are_served_whole_and_are_valid() {
+    const OBJECTS: &str = "agents/objects.json";
+    for release in released::with(OBJECTS) {
+        let cluster = Cluster::empty(Options::default()).await;
+        let admin = cluster.plane.admin().await.unwrap();
+        for name in ["lab", "restored"] {
+            let namespace = serde_json::from_value(json!({"metadata": {"name": name}})).unwrap();
+            Api::<Namespace>::all(admin.clone()).create(&PostParams::default(), &namespace).await.unwrap();
+        }
+        for object in release.objects(OBJECTS) {
+            cluster.plane.store(plural(object["kind"].as_str().unwrap()), &object).unwrap();
+        }
+        cluster.plane.install(&Path::new(MANIFESTS).join("agents/crds")).await.unwrap();
+        let ask = async |method: &str, path: String, object: &Value| {
+            let request = http::Request::builder().method(method).header("Content-Type", "application/json");
+            let request = request.uri(format!("/apis/society.zeta.io/v1alpha1/namespaces/{path}"));
+            let answer = admin.request::<Value>(request.body(object.to_string().into_bytes()).unwrap()).await;
+            answer.unwrap_or_else(|error| panic!("{method} {path}: {error}"))
+        };
+        for mut object in release.objects(OBJECTS) {
+            let (plural, name) = (plural(object["kind"].as_str().unwrap()), object["metadata"]["name"].clone());
+            let path = format!("{plural}/{}", name.as_str().unwrap());
+            object["metadata"].as_object_mut().unwrap().remove("resourceVersion");
+            released::is_whole(&object, &ask("GET", format!("lab/{path}"), &Value::Null).await);
+
+            // A read validates nothing. A restored backup must pass today's schema.
+            object["metadata"] = json!({"name": name});
+            let mut restored = ask("POST", format!("restored/{plural}"), &object).await;
+            if let Some(status) = object.get("status") {
+                restored["status"] = status.clone();
+                restored = ask("PUT", format!("restored/{path}/status"), &restored).await;
+            }
+            released::is_whole(&object, &restored);
+        }
+    }
 }
 
 /// Removes the fields that change with time or with the current manifests.

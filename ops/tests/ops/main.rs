@@ -6,5 +6,6 @@ mod guards;
 mod machine;
 mod policy;
 mod redaction;
+mod released;
 mod simulation;
 mod tokens;

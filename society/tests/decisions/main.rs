@@ -8,6 +8,7 @@
 
 mod agents;
 mod proposals;
+mod released;
 mod signals;
 mod simulation;
 

@@ -1,0 +1,68 @@
+//! The command line of the releases, and the trials that they began. `tests/nix/described.nix` reads their `machine.json`.
+
+use hatrack_fake_fleet::Desk;
+use hatrack_fixtures::released::{self, Release, must_have};
+
+#[test]
+fn commands_and_flags_of_the_releases_still_exist() {
+    must_have("hatrack-fleet.txt", &released::usage(env!("CARGO_BIN_EXE_hatrack-fleet").as_ref()));
+}
+
+/// A machine in a folder that has rebooted into `system` during the trial of a release. It has today's `hatrack-trial`, with all paths moved
+/// into that folder. Stand-ins record the calls of the programs that would change a machine.
+async fn rebooted(release: Release, system: &str) -> Desk {
+    let desk = crate::desk();
+    let moved = |text: String| {
+        let folders = ["/var/lib/", "/nix/var/", "/nix/store", "/run/"];
+        let marked = folders.iter().fold(text, |text, folder| text.replace(folder, &format!("\0{}", &folder[1..])));
+        marked.replace('\0', desk.at("").to_str().unwrap())
+    };
+    desk.stand_in("hatrack-trial", &moved(std::fs::read_to_string(Desk::source("packages/trial.sh")).unwrap()));
+    desk.write("var/lib/hatrack-trial/trial", moved(release.text("trial")));
+    for program in ["systemctl", "systemd-run", "bootctl", "sleep", "switch-to-configuration"] {
+        desk.stand_in(program, r#"echo "${0##*/} $*" >>calls"#);
+    }
+    desk.stand_in("nix-env", r#"ln -sfn "$4" "$2""#);
+    desk.stand_in("sync", "");
+    desk.shell(&format!(
+        "mkdir -p run nix/store/{{first,second}} nix/var/nix/profiles/system-profiles
+         for system in nix/store/*; do ln -s ~/bin $system; done
+         ln -s ~/nix/store/{system} run/current-system
+         cd nix/var/nix/profiles
+         ln -s ~/nix/store/first system; ln -s ~/nix/store/second system-profiles/trial-1-link; ln -s trial-1-link system-profiles/trial"
+    ))
+    .await;
+    desk
+}
+
+/// The boot default, and the files of the trial that are left.
+async fn state(desk: &Desk) -> String {
+    desk.shell("cd nix/var/nix/profiles; basename $(readlink system); ls system-profiles; ls ~/var/lib/hatrack-trial")
+        .await
+}
+
+#[tokio::test]
+async fn trial_of_a_release_is_kept() {
+    for release in released::with("trial") {
+        let desk = rebooted(release, "second").await;
+        desk.shell("hatrack-trial locked keep ~/nix/store/second").await;
+        assert_eq!(state(&desk).await, "second\n");
+        assert!(desk.read("calls").starts_with("switch-to-configuration boot\n"));
+    }
+}
+
+#[tokio::test]
+async fn trial_of_a_release_expires_and_is_taken_back() {
+    for release in released::with("trial") {
+        let desk = rebooted(release, "second").await;
+        desk.shell("hatrack-trial resume").await;
+        let seconds = release.text("trial").split(' ').nth(5).unwrap().to_owned();
+        assert!(
+            desk.read("calls").starts_with(&format!("sleep {seconds}\nsystemctl reboot")),
+            "{}",
+            desk.read("calls")
+        );
+        desk.shell("ln -sfn ~/nix/store/first run/current-system; hatrack-trial resume").await;
+        assert_eq!(state(&desk).await, "first\n");
+    }
+}
