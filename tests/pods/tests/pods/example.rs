@@ -19,6 +19,7 @@ async fn example_agent_gets_its_proposal_applied_and_starts_again() {
     lab.sees("deployment hatrack-operator -n society-system", ".status.readyReplicas", "2");
 
     lab.follow(PAGE, "hatrack manifests agents | kubectl apply -f -");
+    quotas_count_the_new_kinds(&lab);
     lab.follow(PAGE, APPLY);
     let page = manual::read(PAGE);
     for command in ["hatrack signals", "hatrack agents", "hatrack proposals"] {
@@ -30,6 +31,8 @@ async fn example_agent_gets_its_proposal_applied_and_starts_again() {
     image_has_only_what_the_flake_puts_in(&lab);
 
     lab.follow(PAGE, "kubectl delete agent scout -n lab");
+    // An Agent that came back before the garbage collector would keep the old pod.
+    lab.until("kubectl get deployment scout -n lab --ignore-not-found", str::is_empty);
     lab.follow(PAGE, APPLY);
     lab.until("hatrack signals", |signals| signals.contains("this is start 2"));
     let agents = manual::output_of(&page, "hatrack agents");
@@ -37,6 +40,16 @@ async fn example_agent_gets_its_proposal_applied_and_starts_again() {
     // The memory says that it has proposed already.
     assert_eq!(lab.run("kubectl get proposals -n lab -o name").lines().count(), 1);
     assert_eq!(lab.run(CRASHES), "");
+}
+
+/// Kubernetes looks for new kinds every 30 s. As the page warns, a quota that is created earlier refuses them for 5 minutes, unless
+/// its limits change.
+fn quotas_count_the_new_kinds(lab: &Lab) {
+    let kinds = ["count/pheromones.society.zeta.io", "count/proposals.society.zeta.io"];
+    lab.run(&format!("kubectl create quota kinds --hard {}=1,{}=1", kinds[0], kinds[1]));
+    let change = r#"kubectl patch quota kinds --patch "{\"spec\": {\"hard\": {\"pods\": $RANDOM}}}""#;
+    let line = format!("{change} && kubectl get quota kinds -o 'jsonpath={{.status.used}}'");
+    lab.until(&line, |used| kinds.iter().all(|kind| used.contains(kind)));
 }
 
 /// The applier's pod adds no volume but its token. The kubelet and the runtime add /dev, /proc, /sys, /var and three files of /etc.

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::{REPOSITORY, manual};
 
-/// The longest wait, for the applier's hat and the quota's controller, takes about 80 s on an idle machine.
+/// The longest wait, for the applier's hat, takes a minute on an idle machine.
 const PATIENCE: Duration = Duration::from_mins(8);
 
 /// Prints the exit codes of the containers that have crashed or run out of memory. A restart after a slow answer to a liveness probe
