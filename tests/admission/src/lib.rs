@@ -251,6 +251,6 @@ pub async fn eventually<T>(what: &str, mut ask: impl AsyncFnMut() -> Option<T>) 
             }
         }
     };
-    let patience = Duration::from_mins(1);
+    let patience = hatrack_testbed::PATIENCE;
     tokio::time::timeout(patience, asking).await.unwrap_or_else(|_| panic!("no answer within {patience:?}: {what}"))
 }

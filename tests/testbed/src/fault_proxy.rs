@@ -35,6 +35,8 @@ struct Mode {
     stalings: u64,
     /// Counts up when all connections are to be closed.
     cuts: u64,
+    /// Counts up when all delays are to end.
+    restores: u64,
 }
 
 /// An HTTPS server on a port of 127.0.0.1 that forwards to the API server, as one identity, and
@@ -133,7 +135,7 @@ impl FaultProxy {
         self.change(|mode| mode.stale_watches = true);
     }
 
-    /// Ends every fault and removes every rule.
+    /// Ends every fault and every delay, and removes every rule.
     ///
     /// # Errors
     /// When the proxy cannot listen again.
@@ -144,6 +146,7 @@ impl FaultProxy {
             mode.stalings += u64::from(mode.stale_watches);
             mode.stale_watches = false;
             mode.stalled = false;
+            mode.restores += 1;
         });
         self.accept_connections()
     }
@@ -153,12 +156,12 @@ impl FaultProxy {
         self.shared.rules.answer(matcher, response, times);
     }
 
-    /// Requests that match are forwarded after `delay`.
+    /// Requests that match are forwarded after `delay`, or at [`restore`](Self::restore). `Duration::MAX` holds them until then.
     pub fn delay(&self, matcher: Matcher, delay: Duration) {
         self.shared.rules.delay(matcher, delay);
     }
 
-    /// Requests that match are forwarded at once, and what comes of them is told `delay` later.
+    /// Requests that match are forwarded at once, and what comes of them is told `delay` later, or at [`restore`](Self::restore).
     pub fn answer_late(&self, matcher: Matcher, delay: Duration) {
         self.shared.rules.answer_late(matcher, delay);
     }

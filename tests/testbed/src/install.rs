@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use crate::error::{Error, Result};
 use crate::{manifests, unique};
 
-const TIMEOUT: Duration = Duration::from_mins(1);
+const TIMEOUT: Duration = crate::PATIENCE;
 const POLL: Duration = Duration::from_millis(50);
 
 /// Installation goes in these steps; within one, objects keep the order of their manifests.

@@ -3,7 +3,8 @@
 #![allow(clippy::unwrap_used, clippy::panic, clippy::missing_panics_doc, reason = "a helper of a test fails the test")]
 #![allow(clippy::print_stdout, reason = "who reads the tests reads what they measured")]
 
-use std::io::{BufRead, BufReader};
+mod log;
+
 use std::net::SocketAddr;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::Arc;
@@ -14,11 +15,12 @@ use nix::unistd::Pid;
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
+use self::log::Log;
+
 /// What takes longer than this does not come any more: the machine may be busy, and no test waits for it otherwise.
-pub const PATIENCE: Duration = Duration::from_mins(1);
+pub const PATIENCE: Duration = Duration::from_mins(3);
 
 /// Waits for something that has to happen.
 ///
@@ -44,7 +46,7 @@ pub async fn timed<T>(what: &str, future: impl Future<Output = T>) -> T {
 #[derive(Debug)]
 pub struct Program {
     child: Child,
-    log: watch::Receiver<Arc<Vec<Value>>>,
+    log: Log,
 }
 
 impl Program {
@@ -66,20 +68,13 @@ impl Program {
 
     fn spawn(command: &mut Command) -> Self {
         let mut child = command.stderr(Stdio::piped()).spawn().unwrap();
-        let stderr = BufReader::new(child.stderr.take().unwrap());
-        let (lines, log) = watch::channel(Arc::default());
-        std::thread::spawn(move || {
-            for line in stderr.lines().map_while(Result::ok) {
-                let value = serde_json::from_str(&line).unwrap_or(Value::String(line));
-                lines.send_modify(|log: &mut Arc<Vec<Value>>| Arc::make_mut(log).push(value));
-            }
-        });
+        let log = Log::read(child.stderr.take().unwrap());
         Self { child, log }
     }
 
-    /// Every line of the log so far.
+    /// Every line that the program has written so far.
     pub fn lines(&self) -> Arc<Vec<Value>> {
-        self.log.borrow().clone()
+        self.log.lines()
     }
 
     /// How many lines of the log have this message so far.
@@ -89,7 +84,7 @@ impl Program {
 
     /// Waits for a line of the log with a text in it.
     pub async fn says(&self, text: &str) -> Value {
-        let mut log = self.log.clone();
+        let mut log = self.log.subscribe();
         let found = |lines: &Arc<Vec<Value>>| lines.iter().find(|line| line.to_string().contains(text)).cloned();
         let said = async {
             loop {
@@ -154,6 +149,16 @@ impl Program {
         let (_, text) = self.get("/metrics").await;
         let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok());
         value.unwrap_or_default()
+    }
+
+    /// Waits until a metric has at least this value. A program counts an action after the cluster shows it.
+    pub async fn reaches(&self, name: &str, value: f64) {
+        let polled = async {
+            while self.metric(name).await < value {
+                sleep(Duration::from_millis(10)).await;
+            }
+        };
+        soon(&format!("{name} >= {value}"), polled).await;
     }
 
     /// Its process.

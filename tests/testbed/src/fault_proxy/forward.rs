@@ -115,6 +115,11 @@ async fn flowing(mut mode: watch::Receiver<Mode>) {
     let _ = mode.wait_for(|mode| !mode.stalled).await;
 }
 
+/// Waits for a time, or until the proxy has been restored more than `restores` times.
+async fn delay(time: std::time::Duration, mut mode: watch::Receiver<Mode>, restores: u64) {
+    let _ = tokio::time::timeout(time, mode.wait_for(|mode| mode.restores != restores)).await;
+}
+
 /// An error closes the connection, which is what a client sees when the API server goes.
 async fn respond(
     request: Request<Incoming>,
@@ -126,12 +131,13 @@ async fn respond(
     let stalings = is_watch(request.uri()).then(|| mode.borrow().stalings);
     flowing(mode.clone()).await;
     let target = request.uri().path_and_query().map_or("/", |target| target.as_str());
+    let restores = mode.borrow().restores;
     let answer = match shared.rules.judge(request.method(), target) {
         Verdict::Answer(response) => own(&response),
         Verdict::Forward(before, after) => {
-            tokio::time::sleep(before).await;
+            delay(before, mode.clone(), restores).await;
             let answer = forward(request, shared, upstream).await?;
-            tokio::time::sleep(after).await;
+            delay(after, mode.clone(), restores).await;
             answer
         }
     };

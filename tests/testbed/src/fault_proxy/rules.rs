@@ -93,7 +93,11 @@ type Delays = Mutex<Vec<(Matcher, Duration)>>;
 
 /// The sum of all that match.
 fn sum(delays: &Delays, method: &Method, target: &str) -> Duration {
-    lock(delays).iter().filter(|(matcher, _)| matcher.matches(method, target)).map(|(_, delay)| *delay).sum()
+    lock(delays)
+        .iter()
+        .filter(|(matcher, _)| matcher.matches(method, target))
+        .map(|(_, delay)| *delay)
+        .fold(Duration::ZERO, Duration::saturating_add)
 }
 
 impl Rules {

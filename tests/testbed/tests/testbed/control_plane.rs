@@ -19,7 +19,7 @@ use rcgen::{CertificateParams, DnType, KeyPair};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
-const PATIENCE: Duration = Duration::from_mins(1);
+const PATIENCE: Duration = hatrack_testbed::PATIENCE;
 
 fn object<T: DeserializeOwned>(value: serde_json::Value) -> T {
     serde_json::from_value(value).unwrap()

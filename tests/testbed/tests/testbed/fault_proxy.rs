@@ -3,18 +3,15 @@
 #![expect(clippy::unwrap_used, reason = "a test ends at the first thing that fails")]
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _};
-use hatrack_testbed::{ControlPlane, FaultProxy, Matcher, Response, unique};
+use hatrack_testbed::{ControlPlane, FaultProxy, Matcher, PATIENCE, Response, unique};
 use http::{Method, StatusCode};
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Api;
 use kube::api::{DeleteParams, PostParams, WatchEvent, WatchParams};
-
-/// Bounds what must come.
-const PATIENCE: Duration = Duration::from_mins(1);
 
 /// Long enough that what has not come through a healthy proxy will not come.
 const SILENCE: Duration = Duration::from_secs(1);
@@ -157,7 +154,11 @@ async fn a_stalled_proxy_accepts_and_answers_when_restored() {
     old.get_opt("any").await.unwrap();
     bed.proxy.stall();
     let mut waiting = Box::pin(futures::future::join(old.get_opt("any"), new.get_opt("any")));
-    assert!(tokio::time::timeout(SILENCE, &mut waiting).await.is_err(), "a stalled proxy answered");
+    let (any, silence) = (Matcher::any(), tokio::time::sleep(SILENCE));
+    tokio::select! {
+        _ = &mut waiting => panic!("a stalled proxy answered"),
+        _ = within(futures::future::join(bed.proxy.received(&any, 2), silence)) => {}
+    }
     // The request on the established connection was read; it has no status.
     assert_eq!(bed.proxy.requests().iter().filter(|request| request.status.is_none()).count(), 1);
 
@@ -200,11 +201,21 @@ async fn headers_of_an_answer_arrive() {
 async fn a_delay_holds_what_matches() {
     let bed = Bed::new().await;
     let config_maps = bed.config_maps().await;
-    let delay = Duration::from_millis(300);
-    let start = Instant::now();
-    bed.proxy.delay(Matcher::path("slow"), delay);
-    config_maps.get_opt("slow").await.unwrap();
-    assert!(start.elapsed() >= delay);
+    let held = Matcher::path("held");
+    bed.proxy.delay(held.clone(), Duration::MAX);
+    bed.proxy.delay(Matcher::path("slow"), Duration::from_millis(10));
+    let waiting = tokio::spawn({
+        let config_maps = config_maps.clone();
+        async move { config_maps.get_opt("held").await }
+    });
+    within(bed.proxy.received(&held, 1)).await;
+    // Later requests overtake it, also those whose delay ends by itself.
+    for name in ["other", "slow"] {
+        within(config_maps.get_opt(name)).await.unwrap();
+    }
+    assert_eq!(bed.proxy.received(&held, 1).await[0].status, None);
+    bed.proxy.restore().unwrap();
+    within(waiting).await.unwrap().unwrap();
 }
 
 #[tokio::test]

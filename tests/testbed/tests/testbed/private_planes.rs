@@ -57,7 +57,7 @@ async fn each_server_can_be_killed_and_started_again() {
     namespaces.delete("ending", &DeleteParams::default()).await.unwrap();
     plane.start(Server::ControllerManager).await.unwrap();
     let gone = await_condition(namespaces, "ending", is_deleted(&uid));
-    tokio::time::timeout(Duration::from_mins(1), gone).await.unwrap().unwrap();
+    tokio::time::timeout(hatrack_testbed::PATIENCE, gone).await.unwrap().unwrap();
 }
 
 #[tokio::test]
@@ -121,8 +121,8 @@ async fn a_panic_leaves_nothing_behind() {
     // The last to go is nobody's child here, so it may take a moment.
     let start = Instant::now();
     while works_in(&folder) {
-        assert!(start.elapsed() < Duration::from_secs(10), "a process still works in {}", folder.display());
-        tokio::task::yield_now().await;
+        assert!(start.elapsed() < hatrack_testbed::PATIENCE, "a process still works in {}", folder.display());
+        tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 

@@ -108,7 +108,7 @@ fn is_in(cwd: &Path, folder: &Path) -> bool {
 fn wait_until_gone(folder: &Path) {
     let start = Instant::now();
     while folder.exists() || !processes_in(folder).is_empty() {
-        assert!(start.elapsed() < Duration::from_mins(1), "{} is still there", folder.display());
+        assert!(start.elapsed() < hatrack_testbed::PATIENCE, "{} is still there", folder.display());
         std::thread::sleep(Duration::from_millis(50));
     }
 }
