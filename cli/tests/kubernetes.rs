@@ -25,7 +25,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hatrack_api::{ClusterNode, access};
-use hatrack_testbed::{ControlPlane, FaultProxy, unique};
+use hatrack_testbed::{ControlPlane, FaultProxy, PATIENCE, unique};
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding};
 use kube::Api;
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
@@ -35,8 +35,8 @@ use tokio::process::{Child, ChildStdout, Command};
 
 const MANIFESTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../k8s");
 
-/// Timeout that is long enough for a busy machine.
-const PATIENCE: Duration = Duration::from_mins(1);
+/// The lifetime of certificates: longer than any test.
+const LIFETIME: Duration = Duration::from_hours(1);
 
 struct Cluster {
     plane: Arc<ControlPlane>,
@@ -165,7 +165,7 @@ async fn nodes_are_listed_by_name_and_in_every_format() {
 #[tokio::test]
 async fn a_forbidden_request_is_reported_with_a_hint() {
     let cluster = Cluster::start().await;
-    let stranger = cluster.plane.client_certificate("nobody", &["strangers"], PATIENCE).unwrap();
+    let stranger = cluster.plane.client_certificate("nobody", &["strangers"], LIFETIME).unwrap();
     let kubeconfig = cluster.plane.kubeconfig_for(&stranger).unwrap();
     let refused = run(&kubeconfig, "nodes").await;
     assert_eq!((refused.code, refused.stdout.as_str()), (2, ""));
@@ -184,7 +184,7 @@ async fn person(cluster: &Cluster, role: &str) -> PathBuf {
     .unwrap();
     let bindings: Api<ClusterRoleBinding> = Api::all(cluster.plane.admin().await.unwrap());
     bindings.create(&PostParams::default(), &binding).await.unwrap();
-    let certificate = cluster.plane.client_certificate(&user, &[], PATIENCE).unwrap();
+    let certificate = cluster.plane.client_certificate(&user, &[], LIFETIME).unwrap();
     let kubeconfig = cluster.plane.kubeconfig_for(&certificate).unwrap();
     let listed = async { while run(&kubeconfig, "nodes").await.code != 0 {} };
     tokio::time::timeout(PATIENCE, listed).await.unwrap();

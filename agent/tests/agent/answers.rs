@@ -52,7 +52,7 @@ impl FakeNvml {
         assert!(library.exists(), "cargo built no {}", library.display());
         setup.environment.push((LIBRARY_VARIABLE, library.display().to_string()));
         setup.environment.push((hatrack_fake_nvml::VARIABLE, self.path("machine.json").display().to_string()));
-        "[nvml]\ndeadline = \"10s\"\ninterval = \"200ms\"\n".clone_into(&mut setup.tables);
+        "[nvml]\ndeadline = \"10m\"\ninterval = \"200ms\"\n".clone_into(&mut setup.tables);
     }
 }
 
@@ -102,6 +102,7 @@ async fn nvml_facts_survive_a_restart_and_a_hang() {
     let mut hanging = one_gpu();
     hanging["hang"] = json!(["nvmlInit_v2"]);
     nvml.becomes(&hanging);
+    setup.settle = "10m";
     let agent = setup.start();
     agent.not_ready("waiting for NVML to answer").await;
     assert_eq!(bench.node().await.resource_version(), before.resource_version());

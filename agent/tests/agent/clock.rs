@@ -32,7 +32,10 @@ impl WallClock {
 
     /// Takes an offset as `faketime` does: `+5h`, `-2m`, `-40y`.
     pub fn set(&self, offset: &str) {
-        fs::write(&self.0, offset).unwrap();
+        // Renamed into place, because the agent reads the file all the time.
+        let new = self.0.with_extension("new");
+        fs::write(&new, offset).unwrap();
+        fs::rename(new, &self.0).unwrap();
     }
 }
 

@@ -377,7 +377,7 @@ async fn machine_of_a_rebuilt_cluster_enrolls_with_a_new_token() {
     let good = kept_file(&bench);
     cluster_is_made_anew(&bench);
     std::fs::remove_file(bench.setup().folder.join("token")).unwrap();
-    let agent = setup(&bench).start();
+    let agent = Setup { request_timeout: "2s", ..setup(&bench) }.start();
     let line = agent.says("this machine's ClusterNode cannot be read").await;
     assert!(line.to_string().contains("give this machine a new token file"), "{line}");
     agent.not_ready("which has not answered since the agent started").await;

@@ -80,10 +80,11 @@ async fn replaced_machine_stops_writing() {
     };
     crate::soon("the replacement", taken).await;
     agent.not_ready("spec.hardwareID is replacement").await;
+    agent.not_ready("the Lease is not renewed").await;
     let lease = bench.leases().get(&bench.name).await.unwrap();
     bench.rename_system("Hatrack Test 2");
     agent.rescan();
-    agent.says("scanning the hardware").await;
+    agent.scanned(1.0).await;
     agent.not_ready("the Lease is not renewed").await;
     assert_eq!(bench.leases().get(&bench.name).await.unwrap(), lease);
     assert_eq!(agent.stop().await.code(), Some(3));

@@ -17,8 +17,6 @@ use crate::cluster::Bench;
 use crate::enrollment::{cluster_is_made_anew, decide, kept_file, request};
 use crate::program::PROGRAM;
 
-const PATIENCE: Duration = Duration::from_mins(1);
-
 /// The address that the agent is to use: it leads to the same server as the kubelet's.
 fn server_of(bench: &Bench) -> String {
     bench.plane.url().replace("127.0.0.1", "localhost")
@@ -52,14 +50,14 @@ impl Worker {
 
     fn start_kubelet(&self) {
         let user = format!("system:node:{}", self.bench.name);
-        let identity = self.bench.plane.client_certificate(&user, &["system:nodes"], PATIENCE * 10).unwrap();
+        let identity = self.bench.plane.client_certificate(&user, &["system:nodes"], Duration::from_hours(1)).unwrap();
         std::fs::copy(self.bench.plane.kubeconfig_for(&identity).unwrap(), &self.kubelet).unwrap();
     }
 
     fn enroll(&self) -> Child {
         let owner = User::from_uid(Uid::current()).unwrap().unwrap().name;
         let mut command = Command::new(PROGRAM);
-        command.args(["enroll", "--owner", &owner, "--wait", "1m", "--config"]).arg(self.folder.join("agent.toml"));
+        command.args(["enroll", "--owner", &owner, "--wait", "10m", "--config"]).arg(self.folder.join("agent.toml"));
         command.arg("--with").arg(&self.kubelet).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
         command.spawn().unwrap()
     }

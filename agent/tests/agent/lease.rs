@@ -9,6 +9,7 @@ use kube::api::{DeleteParams, Patch, PatchParams};
 use serde_json::json;
 
 use crate::cluster::Bench;
+use crate::program::Setup;
 use crate::soon;
 
 const MACHINE: &str = "server-8gpu";
@@ -62,7 +63,7 @@ async fn refused_status_does_not_end_the_lease() {
     let proxy = bench.proxy();
     let invalid = Response::failure(StatusCode::UNPROCESSABLE_ENTITY, "Invalid", "status.system: Required value");
     proxy.answer(Matcher::new(Method::PATCH, "/status"), invalid, usize::MAX);
-    let agent = bench.through(&proxy).start();
+    let agent = Setup { lease_duration: "10m", ..bench.through(&proxy) }.start();
     agent.not_ready("refused as invalid: status.system: Required value").await;
     soon("renewals", proxy.answered(&Matcher::new(Method::PUT, "/leases/"), 5)).await;
     let text = agent.not_ready("refused as invalid").await;

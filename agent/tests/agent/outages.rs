@@ -7,7 +7,7 @@ use http::{Method, StatusCode};
 use serde_json::json;
 
 use crate::cluster::{Bench, system_name};
-use crate::program::Agent;
+use crate::program::{Agent, Setup};
 use crate::soon;
 
 const MACHINE: &str = "server-8gpu";
@@ -64,7 +64,7 @@ async fn only_the_newest_state_is_written_after_an_outage() {
 async fn stalled_connection_times_out() {
     let bench = Bench::new(MACHINE).await;
     let proxy = bench.proxy();
-    let agent = bench.through(&proxy).start();
+    let agent = Setup { request_timeout: "2s", ..bench.through(&proxy) }.start();
     agent.ready().await;
     proxy.stall();
     agent.not_ready("did not answer within 2s").await;

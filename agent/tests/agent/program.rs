@@ -5,18 +5,14 @@ use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
 
-use hatrack_testbed::{Program, soon};
+use hatrack_testbed::Program;
 use nix::sys::signal::Signal;
-use tokio::time::{Duration, sleep};
 
 /// The tested program.
 pub const PROGRAM: &str = env!("CARGO_BIN_EXE_hatrack-agent");
 
 /// Short periods, so that no test waits long.
 const PERIODS: &str = "
-[lease]
-period = \"200ms\"
-duration = \"2s\"
 [backoff]
 min = \"20ms\"
 max = \"300ms\"
@@ -33,6 +29,10 @@ pub struct Setup {
     pub folder: PathBuf,
     /// Keys of the table `[api]`.
     pub api: String,
+    /// No busy machine reaches the default, so that a test can count requests and warnings.
+    pub request_timeout: &'static str,
+    /// How long the agent stays ready without a renewal.
+    pub lease_duration: &'static str,
     /// Keys outside of any table.
     pub top: String,
     /// A command that starts the program, such as a shell that prepares something.
@@ -55,6 +55,8 @@ impl Setup {
             root: root.to_owned(),
             folder: folder.to_owned(),
             api: String::new(),
+            request_timeout: "2m",
+            lease_duration: "2s",
             top: String::new(),
             wrapper: Vec::new(),
             settle: "30s",
@@ -84,13 +86,15 @@ impl Setup {
         let file = self.folder.join("agent.toml");
         let mut text = format!(
             "name = \"{}\"\nclass = \"{}\"\nroot = \"{}\"\nstate-dir = \"{}\"\nlisten = \"127.0.0.1:0\"\n{}[api]\n\
-             request-timeout = \"2s\"\n{}{PERIODS}settle = \"{}\"\nfull-pass = \"{}\"\n{}",
+             request-timeout = \"{}\"\n{}[lease]\nperiod = \"200ms\"\nduration = \"{}\"{PERIODS}settle = \"{}\"\nfull-pass = \"{}\"\n{}",
             self.name,
             self.class,
             self.root.display(),
             self.state_dir().display(),
             self.top,
+            self.request_timeout,
             self.api,
+            self.lease_duration,
             self.settle,
             self.full_pass,
             self.tables
@@ -133,13 +137,7 @@ impl Agent {
 
     /// Waits until the agent has completed this many scans for one cause.
     pub async fn scanned_for(&self, cause: &str, times: f64) {
-        let name = format!("hatrack_agent_looks_total{{cause=\"{cause}\"}}");
-        let polled = async {
-            while self.metric(&name).await < times {
-                sleep(Duration::from_millis(5)).await;
-            }
-        };
-        soon("a scan", polled).await;
+        self.reaches(&format!("hatrack_agent_looks_total{{cause=\"{cause}\"}}"), times).await;
     }
 
     /// Requests a scan, because a described machine has no hotplug events.

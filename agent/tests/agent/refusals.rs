@@ -33,10 +33,13 @@ fn with_files(bench: &Bench, identity: &Identity) -> Setup {
 async fn expired_certificate_is_reported_and_its_successor_is_used() {
     let bench = Bench::new(MACHINE).await;
     let user = format!("society:node:{}", bench.name);
-    let short = bench.plane.client_certificate(&user, &["society:nodes"], Duration::from_secs(10)).unwrap();
-    let setup = with_files(&bench, &short);
+    let setup = with_files(&bench, &bench.identity);
     let agent = setup.start();
     agent.ready().await;
+    // It expires while the agent uses it, or before that on a busy machine.
+    let short = bench.plane.client_certificate(&user, &["society:nodes"], Duration::from_secs(2)).unwrap();
+    fs::write(setup.folder.join("node.pem"), &short.cert_pem).unwrap();
+    fs::write(setup.folder.join("node.key"), &short.key_pem).unwrap();
     agent.not_ready("does not accept this machine's credentials").await;
     // Replace one file after the other: in between, they do not match.
     fs::write(setup.folder.join("node.pem"), &bench.identity.cert_pem).unwrap();

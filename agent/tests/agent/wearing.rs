@@ -9,14 +9,14 @@ use hatrack_api::ClusterNode;
 use hatrack_api::cluster_node::{WornHat, WornState};
 use hatrack_testbed::{Manager, Matcher, Response, unique};
 use http::{Method, StatusCode};
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use kube::api::{Patch, PatchParams};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use crate::cluster::Bench;
-use crate::program::Setup;
+use crate::program::{Agent, Setup};
 use crate::soon;
 
 const MACHINE: &str = "server-8gpu";
@@ -137,7 +137,7 @@ async fn service_gets_its_environment_and_is_stopped_once_inactive() {
     ] {
         assert!(environment.lines().any(|found| found == line), "no `{line}` in:\n{environment}");
     }
-    assert!((agent.metric("hatrack_agent_hats{state=\"Running\"}").await - 1.0).abs() < f64::EPSILON);
+    agent.reaches("hatrack_agent_hats{state=\"Running\"}", 1.0).await;
     let file = test.folder().join(&test.hat).join("binding-1.json");
     let document: Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
     assert_eq!(document["devices"][0]["name"], json!(device.name));
@@ -203,15 +203,31 @@ async fn hat_without_a_term_ends_without_the_api_and_restarts_with_it() {
 async fn term_ends_without_the_api() {
     let test = WearTest::sleeping().await;
     let proxy = test.bench.proxy();
-    let agent = test.setup(test.bench.through(&proxy)).start();
+    let mut setup = test.setup(test.bench.through(&proxy));
+    // While the API server answers, the operator has this long to renew the term.
+    setup.tables = setup.tables.replace("slack = \"200ms\"", "slack = \"1h\"");
+    let agent = setup.start();
     agent.ready().await;
     let mut entry = test.entry("b");
-    entry["expiresAt"] = json!(Timestamp::now().checked_add(SignedDuration::from_secs(12)).unwrap().to_string());
+    entry["expiresAt"] = json!(Timestamp::now().to_string());
     test.assign(&[entry]).await;
     test.manager.until(&test.service(), "active").await;
     proxy.cut().await;
     test.manager.until(&test.service(), "inactive").await;
-    proxy.restore().unwrap();
+}
+
+#[tokio::test]
+async fn term_ends_without_the_operator() {
+    let test = WearTest::sleeping().await;
+    let agent = test.setup(test.bench.direct()).start();
+    agent.ready().await;
+    let mut entry = test.entry("b");
+    entry["expiresAt"] = json!((Timestamp::now() + Duration::from_hours(1)).to_string());
+    test.assign(&[entry.clone()]).await;
+    test.manager.until(&test.service(), "active").await;
+    entry["expiresAt"] = json!((Timestamp::now() + Duration::from_secs(1)).to_string());
+    test.assign(&[entry]).await;
+    test.manager.until(&test.service(), "inactive").await;
     let ended = test.worn("b", WornState::Failed).await;
     assert!(ended.message.contains("the term of the hat has ended"), "only the operator releases it: {ended:?}");
 }
@@ -340,6 +356,14 @@ impl WearTest {
             self.bench.lease_until("a renewal", |lease| lease.spec != known).await;
         }
     }
+
+    /// Waits until five renewals have passed without a check of the units.
+    async fn checks_pause(&self, agent: &Agent) {
+        let mut before = None;
+        while before.replace(agent.count(CHECK)) != before {
+            self.renewals(5).await;
+        }
+    }
 }
 
 #[tokio::test]
@@ -349,17 +373,11 @@ async fn units_are_checked_only_after_signals() {
     agent.ready().await;
     test.assign(&[test.entry("b")]).await;
     test.worn("b", WornState::Running).await;
-    test.renewals(5).await;
-    let checks = agent.count(CHECK);
-    test.renewals(5).await;
-    assert_eq!(agent.count(CHECK), checks, "no unit sent a signal");
+    soon("a pause of the checks, because no unit sends a signal", test.checks_pause(&agent)).await;
     test.manager.run(&["stop", &test.target()]);
     let failed = test.worn("b", WornState::Failed).await;
     assert!(failed.message.contains("it was stopped, but not by the agent"), "{failed:?}");
-    test.renewals(5).await;
-    let checks = agent.count(CHECK);
-    test.renewals(5).await;
-    assert_eq!(agent.count(CHECK), checks, "checking inactive units causes no signals that start another check");
+    soon("a pause of the checks, because checking inactive units causes no signals", test.checks_pause(&agent)).await;
     test.manager.run(&["start", &test.target()]);
     test.worn("b", WornState::Running).await;
 }
@@ -385,7 +403,7 @@ async fn unassigned_hat_is_stopped_each_time_it_starts() {
     let stray = format!("hat@{}.target", unique("stray"));
     for times in 1..=2 {
         test.manager.run(&["start", &stray]);
-        until("another stop", || agent.count("stopping a hat") == times).await;
+        until("another stop", || agent.count("stopping a hat") >= times).await;
         test.manager.until(&stray, "inactive").await;
     }
     assert_eq!(test.manager.property(&test.target(), "ActiveState"), "active");

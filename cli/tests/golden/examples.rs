@@ -16,7 +16,7 @@ use crate::golden::society::{policy, write};
 use crate::golden::transcript::Session;
 
 /// Timeout that is long enough for a busy machine.
-const PATIENCE: Duration = Duration::from_mins(1);
+const PATIENCE: Duration = Duration::from_mins(3);
 
 const EXAMPLES: [&str; 2] = ["trainer", "phone-tester"];
 

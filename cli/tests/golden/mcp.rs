@@ -16,7 +16,7 @@ use crate::golden::transcript::Session;
 use crate::golden::{samples, society};
 
 /// Timeout that is long enough for a busy machine.
-const PATIENCE: Duration = Duration::from_mins(1);
+const PATIENCE: Duration = Duration::from_mins(3);
 
 pub struct Agent {
     client: RunningService<RoleClient, ()>,

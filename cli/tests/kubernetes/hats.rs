@@ -12,7 +12,7 @@ use kube::Api;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
 
-use super::{Cluster, Ended, PATIENCE, run};
+use super::{Cluster, Ended, LIFETIME, run};
 
 /// A user with a kubeconfig.
 pub struct Person {
@@ -26,7 +26,7 @@ impl Person {
     }
 
     pub fn with_kubeconfig(cluster: &Cluster, caller: Caller) -> Self {
-        let identity = cluster.plane.client_certificate(&caller.user, &[], PATIENCE * 10).unwrap();
+        let identity = cluster.plane.client_certificate(&caller.user, &[], LIFETIME).unwrap();
         Self { caller, kubeconfig: cluster.plane.kubeconfig_for(&identity).unwrap() }
     }
 

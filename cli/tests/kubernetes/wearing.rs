@@ -6,6 +6,7 @@ use std::time::Duration;
 use hatrack_admission_tests::caller::Caller;
 use hatrack_admission_tests::eventually;
 use hatrack_api::HatBinding;
+use hatrack_fixtures::faketime;
 use hatrack_testbed::{FaultProxy, Matcher, unique};
 use http::Method;
 use jiff::Timestamp;
@@ -15,10 +16,10 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
-use tokio::process::{Child, ChildStderr, ChildStdout};
+use tokio::process::{Child, ChildStderr, ChildStdout, Command};
 
 use super::hats::{Person, Stage};
-use super::{PATIENCE, command, root};
+use super::{LIFETIME, PATIENCE, command, root};
 
 /// Prints a line, and runs until it gets a signal.
 const SCRIPT: &str = "trap 'exit 3' TERM; trap 'exit 4' INT; echo on; while :; do /bin/sleep 0.05; done";
@@ -35,8 +36,12 @@ struct Wearing {
 impl Wearing {
     /// Requests the hat, and waits until the request exists.
     async fn ask(stage: &Stage, kubeconfig: &std::path::Path, script: &str) -> Self {
+        Self::start(stage, command(kubeconfig, ""), script).await
+    }
+
+    async fn start(stage: &Stage, mut command: Command, script: &str) -> Self {
         let name = unique("mine");
-        let mut command = command(kubeconfig, &format!("wear {} --name {name} --", stage.hat));
+        command.args(["wear", &stage.hat, "--name", &name, "--"]);
         command.args(["/bin/sh", "-c", script]).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut process = command.spawn().unwrap();
         let out = BufReader::new(process.stdout.take().unwrap()).lines();
@@ -95,9 +100,22 @@ fn active_until(end: Timestamp) -> Value {
     json!({"phase": "Active", "transitions": 1, "boundAt": "2026-01-01T00:00:00Z", "expiresAt": end.to_string()})
 }
 
-fn after(seconds: u64) -> Timestamp {
-    let whole = Timestamp::from_second(Timestamp::now().as_second()).unwrap();
-    whole + Duration::from_secs(seconds)
+/// A wall clock that stands until it is set, by libfaketime: hatrack refuses its own set clock in Kubernetes.
+struct StandingClock(tempfile::TempDir);
+
+impl StandingClock {
+    fn set(&self, time: Timestamp) {
+        let new = self.0.path().join("new");
+        std::fs::write(&new, time.strftime("%F %T").to_string()).unwrap();
+        std::fs::rename(new, self.0.path().join("time")).unwrap();
+    }
+
+    fn command(&self, kubeconfig: &std::path::Path) -> Command {
+        let mut command = command(kubeconfig, "");
+        command.env("LD_PRELOAD", faketime::library()).env("FAKETIME_TIMESTAMP_FILE", self.0.path().join("time"));
+        command.envs([("FAKETIME_NO_CACHE", "1"), ("FAKETIME_DONT_FAKE_MONOTONIC", "1"), ("TZ", "UTC")]);
+        command
+    }
 }
 
 async fn staged() -> (Stage, Person) {
@@ -171,7 +189,11 @@ async fn a_hat_on_another_machine_is_refused() {
     let machine = hatrack_fixtures::machine("vm-empty").unwrap();
     let cluster = &stage.cluster;
     assert_eq!(cluster.run(&format!("register --name {elsewhere} {}", root(&machine))).await.code, 0);
-    assert_eq!(cluster.run(&format!("register --name {here} --deadline 1")).await.code, 0);
+    // Bound and not listening, in place of this machine's own adb server.
+    let no_adb = tokio::net::TcpSocket::new_v4().unwrap();
+    no_adb.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let register = format!("register --name {here} --deadline 1 --adb-server {}", no_adb.local_addr().unwrap());
+    assert_eq!(cluster.run(&register).await.code, 0);
     let on = |node: &str| {
         let mut status = active();
         status["nodeName"] = json!(node);
@@ -195,24 +217,35 @@ async fn a_hat_on_another_machine_is_refused() {
 #[tokio::test]
 async fn the_command_continues_if_the_term_is_renewed_after_its_end() {
     let (stage, ada) = staged().await;
-    let first_end = after(2);
-    let mut worn = Wearing::worn(&stage, &ada.kubeconfig, active_until(first_end)).await;
-    // The operator renews a term shortly after its end.
-    let late = Duration::try_from(first_end.duration_since(Timestamp::now())).unwrap_or_default();
-    tokio::time::sleep(late + Duration::from_secs(1)).await;
-    let second_end = after(2);
-    stage.decide(&worn.name, active_until(second_end)).await;
-    worn.hears("the term of").await;
-    assert!(Timestamp::now() > second_end, "it ends with the second term: {}", worn.said);
-    let (code, said) = worn.ended().await;
-    assert_eq!(code, 3, "{said}");
-    assert!(said.contains(&format!("the term of {} has ended: stopping the command", stage.hat)), "{said}");
+    let clock = StandingClock(tempfile::tempdir().unwrap());
+    #[expect(clippy::disallowed_methods, reason = "the certificates of the cluster are valid at the real time")]
+    let first_end = Timestamp::from_second(Timestamp::now().as_second()).unwrap();
+    let second_end = first_end + Duration::from_mins(10);
+    for is_released in [true, false] {
+        // The operator renews a term shortly after its end.
+        clock.set(first_end + Duration::from_secs(1));
+        let mut worn =
+            Wearing::start(&stage, clock.command(&ada.kubeconfig), &format!("unset LD_PRELOAD; {SCRIPT}")).await;
+        stage.decide(&worn.name, active_until(first_end)).await;
+        assert_eq!(worn.line().await, "on");
+        stage.decide(&worn.name, active_until(second_end)).await;
+        let reason = if is_released {
+            stage.bindings.delete(&worn.name, &DeleteParams::default()).await.unwrap();
+            format!("{} was released", stage.hat)
+        } else {
+            clock.set(second_end + Duration::from_mins(1));
+            format!("the term of {} has ended", stage.hat)
+        };
+        let (code, said) = worn.ended().await;
+        assert_eq!(code, 3, "{said}");
+        assert!(said.contains(&format!("{reason}: stopping the command")), "{said}");
+    }
 }
 
 #[tokio::test]
 async fn the_hat_is_taken_off_when_an_unreachable_cluster_is_back() {
     let (stage, ada) = staged().await;
-    let identity = stage.cluster.plane.client_certificate(&ada.caller.user, &[], PATIENCE * 10).unwrap();
+    let identity = stage.cluster.plane.client_certificate(&ada.caller.user, &[], LIFETIME).unwrap();
     let proxy = FaultProxy::start(&stage.cluster.plane, &identity).unwrap();
     let kubeconfig = stage.cluster.plane.kubeconfig_via(proxy.url(), &identity).unwrap();
     let mut worn = Wearing::worn(&stage, &kubeconfig, active()).await;
@@ -232,7 +265,7 @@ async fn the_hat_is_taken_off_when_an_unreachable_cluster_is_back() {
 #[tokio::test]
 async fn a_second_signal_stops_waiting_for_a_silent_cluster() {
     let (stage, ada) = staged().await;
-    let identity = stage.cluster.plane.client_certificate(&ada.caller.user, &[], PATIENCE * 10).unwrap();
+    let identity = stage.cluster.plane.client_certificate(&ada.caller.user, &[], LIFETIME).unwrap();
     let proxy = FaultProxy::start(&stage.cluster.plane, &identity).unwrap();
     let kubeconfig = stage.cluster.plane.kubeconfig_via(proxy.url(), &identity).unwrap();
     let mut worn = Wearing::worn(&stage, &kubeconfig, active()).await;
@@ -284,7 +317,7 @@ async fn the_documented_permissions_are_enough_to_wear_a_hat() {
     let row = json!({"user": user, "spiffeID": format!("spiffe://cluster.local/people/{user}")});
     Caller::stranger(&stage.cluster.plane).await.known_as(&row).await.is_allowed();
     allow_to_wear(&stage, &user).await;
-    let identity = stage.cluster.plane.client_certificate(&user, &[], PATIENCE * 10).unwrap();
+    let identity = stage.cluster.plane.client_certificate(&user, &[], LIFETIME).unwrap();
     let kubeconfig = stage.cluster.plane.kubeconfig_for(&identity).unwrap();
     // Permissions and identities take effect after a moment.
     let binding: HatBinding = eventually("the request is accepted", async || {

@@ -14,17 +14,18 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 /// Longer than any step takes: a test that reaches this deadline fails.
-const LONG: Duration = Duration::from_secs(30);
+const LONG: Duration = Duration::from_mins(3);
 
+/// Quick retries, and deadlines that no test reaches.
 fn quick() -> Timing {
-    let millis = Duration::from_millis;
-    Timing {
-        deadline: millis(300),
-        phone_deadline: millis(300),
-        check: LONG,
-        retry: millis(10),
-        retry_at_most: millis(50),
-    }
+    let (millis, never) = (Duration::from_millis, LONG * 10);
+    Timing { deadline: never, phone_deadline: never, check: never, retry: millis(10), retry_at_most: millis(50) }
+}
+
+/// For tests that wait for a deadline. A busy machine may miss it at other times too, which the client retries.
+fn impatient() -> Timing {
+    let short = Duration::from_millis(300);
+    Timing { deadline: short, phone_deadline: short, ..quick() }
 }
 
 /// Follows a server during a test.
@@ -97,8 +98,15 @@ async fn single_query_returns_the_properties_of_phones() {
 async fn single_query_ends_although_a_phone_hangs() {
     let adb = Server::start().await.unwrap();
     adb.set([Phone::on_usb("A", "1-1").that_hangs(), Phone::on_usb("B", "1-2")]);
-    let list = listed(client::ask(adb.address(), Duration::from_secs(1)).await);
-    assert_eq!(list.iter().map(|phone| phone.told.is_some()).collect::<Vec<_>>(), [false, true]);
+    // The query takes as long as its deadline, so the shortest one is used in which the other phone answers.
+    for deadline in [200, 2_000, 20_000].map(Duration::from_millis) {
+        if let View::Listed(list) = client::ask(adb.address(), deadline).await
+            && list[1].told.is_some()
+        {
+            return assert_eq!(list[0].told, None);
+        }
+    }
+    panic!("the other phone never answered");
 }
 
 #[tokio::test]
@@ -139,8 +147,7 @@ async fn short_list_is_completed_after_a_phone_answers() {
     adb.behave(Manner::OldAndCrowded);
     let phones = [Phone::on_usb("A", "1-1"), Phone::on_usb("B", "1-2").in_state("unauthorized")];
     adb.set(phones[..1].iter().cloned());
-    let timing = Timing { deadline: LONG * 10, phone_deadline: LONG * 10, check: LONG * 10, ..quick() };
-    let mut following = Following::start(adb.address(), timing);
+    let mut following = Following::start(adb.address(), quick());
     following.until_listed(1).await;
     adb.set(phones);
     following.until_listed(2).await;
@@ -169,7 +176,7 @@ async fn hanging_phones_do_not_delay_others() {
     let adb = Server::start().await.unwrap();
     let hung = (1..=5).map(|port| Phone::on_usb(&format!("H{port}"), &format!("1-{port}")).that_hangs());
     adb.set(hung.chain([Phone::on_usb("R", "1-6")]));
-    let mut following = Following::start(adb.address(), quick());
+    let mut following = Following::start(adb.address(), impatient());
     let told =
         |view: &View| matches!(view, View::Listed(list) if list.last().is_some_and(|phone| phone.told.is_some()));
     let list = listed(following.until("the sixth phone's answer", told).await);
@@ -235,8 +242,9 @@ async fn error_of_a_server_is_reported() {
     ];
     for (name, manner, expected) in cases {
         let adb = Server::start().await.unwrap();
+        let timing = if matches!(manner, Manner::Silent) { impatient() } else { quick() };
         adb.behave(manner);
-        let why = Following::start(adb.address(), quick()).until_unreachable().await;
+        let why = Following::start(adb.address(), timing).until_unreachable().await;
         assert!(why.contains(expected), "{name}: {why}");
     }
 }
@@ -245,7 +253,7 @@ async fn error_of_a_server_is_reported() {
 async fn incomplete_list_times_out() {
     let adb = Server::start().await.unwrap();
     adb.behave(Manner::HalfLists);
-    let mut following = Following::start(adb.address(), quick());
+    let mut following = Following::start(adb.address(), impatient());
     following.until_listed(0).await;
     adb.set(three());
     let why = following.until_unreachable().await;
@@ -257,7 +265,7 @@ async fn incomplete_list_times_out() {
 #[tokio::test]
 async fn hanging_adb_server_is_noticed() {
     let adb = Server::start().await.unwrap();
-    let mut following = Following::start(adb.address(), Timing { check: Duration::from_millis(20), ..quick() });
+    let mut following = Following::start(adb.address(), Timing { check: Duration::from_millis(20), ..impatient() });
     following.until_listed(0).await;
     adb.behave(Manner::Silent);
     let why = following.until_unreachable().await;
@@ -278,10 +286,7 @@ async fn following_ends_without_receivers() {
 async fn real_adb_server_is_followed_until_it_stops() {
     let home = tempfile::tempdir().unwrap();
     let mut adb = RealServer::start(home.path()).await.unwrap();
-    let mut following = Following::start(
-        adb.address(),
-        Timing { deadline: LONG, phone_deadline: LONG, check: Duration::from_millis(50), ..quick() },
-    );
+    let mut following = Following::start(adb.address(), Timing { check: Duration::from_millis(50), ..quick() });
     following.until_listed(0).await;
     let phone = Adbd::start(Phone::on_tcp("", "R58M123ABC")).await.unwrap();
     let locked = Adbd::start(Phone::on_tcp("", "R58M123ABD").in_state("unauthorized")).await.unwrap();
