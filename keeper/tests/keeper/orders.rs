@@ -3,6 +3,7 @@
 use hatrack_fixtures::faketime::shifted;
 use hatrack_ops::protocol::{Call, Query};
 use hatrack_ops::values::Scope;
+use hatrack_testbed::Program;
 use hatrack_transport::socket;
 use tokio::io::AsyncReadExt;
 use tokio::net::UnixStream;
@@ -54,6 +55,21 @@ async fn an_operation_outlives_the_program_that_started_it() {
     let _apply = site.start("apply").await;
     site.until("hatrack op log -n 1 | grep Interrupted").await;
     assert_eq!(site.starts(), ["wait1", "wait2"]);
+}
+
+/// The other way round, a crash in between would let the order start again.
+#[tokio::test]
+async fn a_unit_starts_only_after_its_line_is_written() {
+    let site = site("control-1").await;
+    let apply = Program::start(&mut site.command("trap '' XFSZ; exec hatrack-keeper --log-format json apply"));
+    apply.says("taking ").await;
+    site.ok("hatrack op ask restart:before --why x").await;
+    let limit = |bytes: &str| format!("prlimit --pid {} --fsize={bytes}:", apply.pid());
+    site.ok(&limit("$(stat --format %s journal.jsonl)")).await;
+    site.says("hatrack op ask restart:unrecorded --why x", 1, "File too large").await;
+    site.ok(&limit("unlimited")).await;
+    site.ok("hatrack op ask restart:after --why x").await;
+    assert_eq!(site.starts(), ["before", "after"]);
 }
 
 #[tokio::test]

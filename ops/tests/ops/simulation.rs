@@ -14,7 +14,8 @@ use crate::machine::{ADA, CONFIG, KEEPER, Machine};
 /// What the guarantee rests on. The simulation can take one of them away.
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Safeguard {
-    /// The line is written before the unit starts.
+    /// The line is written before the unit starts. The simulation only models this order; `a_unit_starts_only_after_its_line_is_written` in
+    /// `keeper/tests` shows that hatrack-apply keeps it.
     LineFirst,
     /// The state version of a new journal is new, which a counter is not.
     Nonce,
