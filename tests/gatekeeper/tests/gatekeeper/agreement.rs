@@ -98,7 +98,7 @@ fn rule(policy: &str) -> String {
 
 #[test]
 fn the_rules_hold_what_the_policies_deny() {
-    let now = Timestamp::from_second(Timestamp::now().as_second()).unwrap();
+    let now = crate::NOW;
     let mut wrong = Vec::new();
     let cases = cases(now).unwrap();
     for case in cases.iter().filter(|case| !case.only_gatekeeper) {

@@ -8,7 +8,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use hatrack_gatekeeper_tests::{Case, cases, key};
-use jiff::Timestamp;
 use regorus::{Engine, Value as Rego};
 use serde_json::{Value, json};
 
@@ -113,7 +112,8 @@ fn input(occasion: Occasion, case: &Case, policy: &Policy) -> Value {
 fn violations(policy: &Policy, input: &Value, inventory: &Value) -> Vec<String> {
     let mut engine = Engine::new();
     engine.set_strict_builtin_errors(true);
-    engine.add_policy(policy.name.clone(), policy.rego.clone()).unwrap();
+    let rego = policy.rego.replace("time.now_ns()", &crate::NOW.as_nanosecond().to_string());
+    engine.add_policy(policy.name.clone(), rego).unwrap();
     engine.add_data(Rego::from_json_str(&json!({"inventory": inventory}).to_string()).unwrap()).unwrap();
     engine.set_input(Rego::from_json_str(&input.to_string()).unwrap());
     let found = engine.eval_rule(format!("data.{}.violation", policy.package)).unwrap();
@@ -133,7 +133,7 @@ fn judged(policies: &[Policy], case: &Case, occasion: Occasion) -> BTreeMap<Stri
 #[test]
 fn each_case_is_denied_by_what_it_breaks_and_by_nothing_else() {
     let (policies, mut wrong) = (policies(), Vec::new());
-    for case in cases(Timestamp::now()).unwrap() {
+    for case in cases(crate::NOW).unwrap() {
         for occasion in [Occasion::Creation, Occasion::Edit, Occasion::Audit] {
             let said = judged(&policies, &case, occasion);
             let denied: BTreeSet<String> = said.keys().cloned().collect();
@@ -151,7 +151,7 @@ fn each_case_is_denied_by_what_it_breaks_and_by_nothing_else() {
 
 #[test]
 fn each_policy_denies_and_admits_something() {
-    let cases = cases(Timestamp::now()).unwrap();
+    let cases = cases(crate::NOW).unwrap();
     for policy in policies() {
         let about = |case: &&Case| case.rule == policy.name;
         let denies = cases.iter().filter(about).filter(|case| case.denied.contains(&policy.name)).count();
@@ -162,7 +162,7 @@ fn each_policy_denies_and_admits_something() {
 
 #[test]
 fn a_deletion_is_never_denied() {
-    let (policies, cases) = (policies(), cases(Timestamp::now()).unwrap());
+    let (policies, cases) = (policies(), cases(crate::NOW).unwrap());
     for case in cases.iter().filter(|case| !case.denied.is_empty()) {
         let inventory = inventory(&known_on(Occasion::Audit, case));
         for policy in &policies {
