@@ -93,21 +93,21 @@ async fn each_record_is_one_message_after_crashes_of_server_and_operator() {
     nats.kill();
     wear_and_release(&bench, &hat, "bob").await;
     first.says("failed to announce records: nats").await;
-    drop(first);
+    cluster.kill(first).await;
     let second = operator(&cluster, Some(&nats));
     wear_and_release(&bench, &hat, "cyd").await;
     nats.start_again().await;
     one_message_each(&bench, &nats).await;
 
     // Without a checkpoint, all recent records are announced again. The operator reads the stream, because the server has forgotten the ids.
-    drop(second);
+    cluster.kill(second).await;
     let maps: Api<ConfigMap> = Api::namespaced(bench.admin.clone(), SYSTEM_NAMESPACE);
     maps.delete("hatrack-announced", &DeleteParams::default()).await.unwrap();
     let third = operator(&cluster, Some(&nats));
     wear_and_release(&bench, &hat, "dee").await;
     one_message_each(&bench, &nats).await;
-    assert!(third.metric("hatrack_operator_announcements_total{way=\"nats\",outcome=\"known\"}").await >= 6.0);
-    assert!(third.metric("hatrack_operator_announcements_total{way=\"nats\",outcome=\"done\"}").await >= 2.0);
+    third.reaches("hatrack_operator_announcements_total{way=\"nats\",outcome=\"known\"}", 6.0).await;
+    third.reaches("hatrack_operator_announcements_total{way=\"nats\",outcome=\"done\"}", 2.0).await;
 }
 
 #[tokio::test]
@@ -125,7 +125,7 @@ async fn nats_server_with_an_untrusted_certificate_receives_nothing() {
     let line = distrustful.says("failed to announce records: nats").await;
     assert!(line["error"].as_str().unwrap().contains("invalid peer certificate: UnknownIssuer"), "{line}");
     assert!(nats.messages().await.is_empty());
-    drop(distrustful);
+    cluster.kill(distrustful).await;
     let _trustful = operator_with_ca(&cluster, &nats, nats.authority());
     let messages = one_message_each(&bench, &nats).await;
     assert!(messages.iter().any(|(id, _)| *id == format!("{}-1", binding.uid().unwrap())));

@@ -37,10 +37,10 @@ async fn operator_grants_nothing_without_its_fence() {
     let name = hat_role_name(&hat, &binding.uid().unwrap());
     let bindings: Api<RoleBinding> = Api::namespaced(bench.admin.clone(), &bench.namespace);
     assert!(bindings.get_opt(&name).await.unwrap().is_none());
-    assert!(operator.metric("hatrack_operator_actions_total{action=\"grant\",outcome=\"withheld\"}").await >= 1.0);
+    operator.reaches("hatrack_operator_actions_total{action=\"grant\",outcome=\"withheld\"}", 1.0).await;
     cluster.plane.install(manifests).await.unwrap();
     soon("the role binding", until(&bindings, &name, |_| true)).await;
     operator.ready().await;
     assert_eq!(decision(&bench.admin, &asked).await.0, "Approved");
-    assert!(operator.metric("hatrack_operator_fence_holds").await > 0.0);
+    operator.reaches("hatrack_operator_fence_holds", 1.0).await;
 }

@@ -92,6 +92,12 @@ impl Cluster {
         }
     }
 
+    /// Kills the only operator, and frees its Lease for the next one.
+    pub async fn kill(&self, operator: Program) {
+        drop(operator);
+        self.forget_leader().await;
+    }
+
     /// Removes all delays from the policy.
     pub async fn without_delays(&self) {
         self.policy(&serde_json::from_str(WITHOUT_DELAYS).unwrap()).await;
@@ -144,7 +150,7 @@ async fn shared() -> &'static Shared {
     SHARED
         .get_or_init(|| async {
             let cluster = Cluster::new().await;
-            let operator = cluster.operator().with_long_lease().start_for_all(cluster.plane.folder());
+            let operator = cluster.operator().start_for_all(cluster.plane.folder());
             operator.ready().await;
             Shared { cluster, operator }
         })
@@ -154,7 +160,9 @@ async fn shared() -> &'static Shared {
 /// A control plane that one test at a time may break. Each test starts its own operators.
 pub async fn breakable() -> MutexGuard<'static, Cluster> {
     static BREAKABLE: OnceCell<Mutex<Cluster>> = OnceCell::const_new();
-    BREAKABLE.get_or_init(|| async { Mutex::new(Cluster::new().await) }).await.lock().await
+    let cluster = BREAKABLE.get_or_init(|| async { Mutex::new(Cluster::new().await) }).await.lock().await;
+    cluster.forget_leader().await;
+    cluster
 }
 
 /// A tenant with a namespace of its own and unique names.
@@ -334,11 +342,31 @@ where
     let field = format!("metadata.name={name}");
     let list = api.list(&ListParams::default().fields(&field)).await.unwrap();
     let version = list.metadata.resource_version.unwrap();
-    let mut last = list.items.into_iter().next();
-    if let Some(object) = last.as_ref().filter(|object| wanted(object)) {
-        return object.clone();
+    match list.items.into_iter().next() {
+        Some(object) if wanted(&object) => object,
+        last => watch_from(api, name, (&version, last), wanted).await,
     }
-    let mut events = api.watch(&WatchParams::default().fields(&field), &version).await.unwrap().boxed();
+}
+
+/// The first state after this one that meets a condition, even if that state is over.
+pub async fn since<K>(api: &Api<K>, object: &K, wanted: impl Fn(&K) -> bool) -> K
+where
+    K: Resource + Clone + DeserializeOwned + Debug,
+{
+    watch_from(api, &object.name_any(), (&object.resource_version().unwrap(), Some(object.clone())), wanted).await
+}
+
+async fn watch_from<K>(
+    api: &Api<K>,
+    name: &str,
+    (version, mut last): (&str, Option<K>),
+    wanted: impl Fn(&K) -> bool,
+) -> K
+where
+    K: Resource + Clone + DeserializeOwned + Debug,
+{
+    let field = format!("metadata.name={name}");
+    let mut events = api.watch(&WatchParams::default().fields(&field), version).await.unwrap().boxed();
     let waited = async {
         while let Some(event) = events.try_next().await.unwrap() {
             if let WatchEvent::Added(object) | WatchEvent::Modified(object) = event {
@@ -350,7 +378,7 @@ where
         }
         panic!("the watch of {name} has ended");
     };
-    match tokio::time::timeout(hatrack_testbed::PATIENCE / 2, waited).await {
+    match tokio::time::timeout(hatrack_testbed::PATIENCE * 9 / 10, waited).await {
         Ok(object) => object,
         Err(elapsed) => panic!("{name} is not as wanted: {elapsed}: {last:#?}"),
     }

@@ -53,11 +53,9 @@ impl ConstantWriter {
 
 /// Starts an operator whose writes to one object are delayed, so that each of them conflicts.
 async fn slow_on(cluster: &Cluster, path: String) -> (FaultProxy, hatrack_testbed::Program) {
-    cluster.forget_leader().await;
     let proxy = FaultProxy::start(&cluster.plane, &cluster.identity()).unwrap();
     proxy.delay(Matcher::new(Method::PATCH, path), LATE);
-    // A leader that a busy host silences would count the conflicts anew.
-    let operator = Setup::new(&cluster.kubeconfig(proxy.url())).with_long_lease().start(cluster.plane.folder());
+    let operator = Setup::new(&cluster.kubeconfig(proxy.url())).start(cluster.plane.folder());
     operator.ready().await;
     (proxy, operator)
 }
@@ -81,10 +79,10 @@ async fn all_are_served(bench: &Bench) {
 async fn constantly_changing_request_delays_no_other() {
     let cluster = breakable().await;
     let (bench, others) = (Bench::in_cluster(&cluster).await, Bench::in_cluster(&cluster).await);
-    let (_proxy, operator) = slow_on(&cluster, format!("/namespaces/{}/hatbindings/", bench.namespace)).await;
     let hat = bench.hat(json!({})).await;
     let restless = bench.ask(&hat, "ann").await;
     let writer = ConstantWriter::on::<HatBinding>(bench.bindings(), &restless);
+    let (_proxy, operator) = slow_on(&cluster, format!("/namespaces/{}/hatbindings/", bench.namespace)).await;
     all_are_served(&others).await;
     operator.says("the object changed before each write: skipping it for a while").await;
     drop(writer);

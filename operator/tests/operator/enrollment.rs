@@ -285,7 +285,7 @@ async fn approval_is_completed_after_a_crash_between_access_and_approval() {
     let cluster = breakable().await;
     let bench = Bench::in_cluster(&cluster).await;
     let proxy = FaultProxy::start(&cluster.plane, &cluster.identity()).unwrap();
-    proxy.delay(Matcher::new(Method::PUT, "/approval"), Duration::from_mins(10));
+    proxy.delay(Matcher::new(Method::PUT, "/approval"), Duration::MAX);
     let first = Setup::new(&cluster.kubeconfig(proxy.url())).start(cluster.plane.folder());
     let name = unique("halfway");
     let bearer = bearer(&cluster.plane, &token(&cluster.plane, &name).await).await;
@@ -296,17 +296,12 @@ async fn approval_is_completed_after_a_crash_between_access_and_approval() {
         }
     };
     soon("the access", given).await;
-    first.signal(Signal::SIGKILL);
+    cluster.kill(first).await;
     assert!(is_undecided(&bench.admin, &asked).await);
     let second = cluster.operator().start(cluster.plane.folder());
     assert_eq!(decision(&bench.admin, &asked).await.0, "Approved");
     second.says("approved a certificate request").await;
-    let counted = async {
-        while second.metric("hatrack_operator_enrollments_total{verdict=\"approved\",reason=\"Machine\"}").await < 1.0 {
-            sleep(Duration::from_millis(20)).await;
-        }
-    };
-    soon("the count of approvals", counted).await;
+    second.reaches("hatrack_operator_enrollments_total{verdict=\"approved\",reason=\"Machine\"}", 1.0).await;
 }
 
 #[tokio::test]
@@ -336,6 +331,7 @@ async fn requests_above_the_rate_limit_wait_and_are_approved_later() {
     let mut setup = cluster.operator();
     setup.tables = "[enrollment]\nrequests = 2\nwindow = \"10s\"\nlook-again = \"200ms\"\n".to_owned();
     let operator = setup.start(cluster.plane.folder());
+    operator.ready().await;
     let name = unique("loop");
     let bearer = bearer(&cluster.plane, &token(&cluster.plane, &name).await).await;
     let mut asked = Vec::new();
@@ -348,7 +344,7 @@ async fn requests_above_the_rate_limit_wait_and_are_approved_later() {
     for request in &asked {
         assert_eq!(decision(&bench.admin, request).await.0, "Approved");
     }
-    assert!(operator.metric("hatrack_operator_enrollments_total{verdict=\"held\",reason=\"TooMany\"}").await >= 1.0);
+    operator.reaches("hatrack_operator_enrollments_total{verdict=\"held\",reason=\"TooMany\"}", 1.0).await;
     let events: Api<Event> = Api::namespaced(bench.admin.clone(), "default");
     let told = async {
         loop {

@@ -14,7 +14,7 @@ use kube::{Api, ResourceExt};
 use serde_json::json;
 use tokio::time::{Duration, sleep};
 
-use crate::cluster::{Bench, breakable, gone, until};
+use crate::cluster::{Bench, breakable, gone, phase_of, since, until};
 use crate::refusal::Refusal;
 
 /// Number of wearers that later decisions should not consider.
@@ -27,16 +27,21 @@ fn verbs(role: &Role) -> BTreeSet<String> {
 #[tokio::test]
 async fn authority_is_read_only_in_warmup_and_ends_with_the_hat() {
     let (bench, _) = Bench::shared().await;
-    let hat = bench.hat(json!({"throttles": {"warmupSeconds": 2}})).await;
-    let binding = bench.ask(&hat, "ann").await;
-    let name = hat_role_name(&hat, &binding.uid().unwrap());
     let roles: Api<Role> = Api::namespaced(bench.admin.clone(), &bench.namespace);
     let bindings: Api<RoleBinding> = Api::namespaced(bench.admin.clone(), &bench.namespace);
+    let slow = bench.hat(json!({"throttles": {"warmupSeconds": 3600}})).await;
+    let name = hat_role_name(&slow, &bench.ask(&slow, "bob").await.uid().unwrap());
     let reading = soon("the reading role", until(&roles, &name, |_| true)).await;
     assert_eq!(verbs(&reading), ["get".to_owned()].into());
     assert_eq!(reading.labels()[MANAGED_BY.0], MANAGED_BY.1);
+
+    let hat = bench.hat(json!({"throttles": {"warmupSeconds": 1}})).await;
+    let binding = bench.ask(&hat, "ann").await;
+    let name = hat_role_name(&hat, &binding.uid().unwrap());
+    since(&bench.bindings(), &binding, |binding| phase_of(binding) == Phase::Warmup).await;
     soon("the whole role", until(&roles, &name, |role| verbs(role).contains("create"))).await;
-    let bound = bindings.get(&name).await.unwrap();
+    assert_eq!(bench.reasons(&binding).await, ["Admitted", "WarmedUp"]);
+    let bound = soon("the role binding", until(&bindings, &name, |_| true)).await;
     assert_eq!(bound.subjects.unwrap()[0].name, "ann");
     may(&bench, "ann", true).await;
     bench.release(&binding).await;
@@ -96,8 +101,10 @@ async fn grant_in_a_missing_namespace_delays_no_other_and_follows_later() {
 async fn rejected_grant_does_not_make_later_decisions_slower() {
     let cluster = breakable().await;
     let bench = Bench::in_cluster(&cluster).await;
-    cluster.forget_leader().await;
-    let operator = cluster.operator().start(cluster.plane.folder());
+    // A retry of the rejected grant would count too.
+    let mut setup = cluster.operator();
+    setup.set_aside = "1h";
+    let operator = setup.start(cluster.plane.folder());
     let hat = bench.hat(json!({})).await;
     let mut worn = Vec::new();
     for number in 0..WEARERS {

@@ -10,27 +10,32 @@ use kube::api::{DeleteParams, Patch, PatchParams};
 use kube::{Api, ResourceExt};
 use serde_json::json;
 
-use crate::cluster::{Bench, gone, held, phase_of, until};
+use crate::cluster::{Bench, breakable, gone, held, phase_of, since, until};
 
 #[tokio::test]
 async fn hat_passes_to_the_next_wearer_after_its_term() {
-    let (bench, _) = Bench::shared().await;
-    let hat = bench.hat(json!({"maxWearers": 1, "termSeconds": 4, "throttles": {"warmupSeconds": 2}})).await;
-    let first = bench.ask(&hat, "ann").await;
-    let warming = bench.phase(&first, Phase::Warmup).await;
-    assert!(warming.finalizers().iter().any(|name| name == "society.zeta.io/swap-off"));
-    let second = bench.ask(&hat, "bob").await;
-    let waiting = bench.until(&second, "held", |binding| held(binding).is_some()).await;
-    assert_eq!(held(&waiting).unwrap().0, "MaxWearers");
-    let active = bench.phase(&first, Phase::Active).await;
-    let status = active.status.unwrap();
+    let cluster = breakable().await;
+    let bench = Bench::in_cluster(&cluster).await;
+    let hat = bench.hat(json!({"maxWearers": 1, "termSeconds": 2})).await;
+    // Both ask before an operator runs, so that one of them waits however short the term is.
+    let asked = [bench.ask(&hat, "ann").await, bench.ask(&hat, "bob").await];
+    let _operator = cluster.operator().start(cluster.plane.folder());
+    let mut decided = Vec::new();
+    for binding in &asked {
+        decided.push(since(&bench.bindings(), binding, |binding| binding.status.is_some()).await);
+    }
+    decided.sort_by_key(|binding| held(binding).is_some());
+    let [first, second] = decided.try_into().unwrap();
+    assert_eq!((phase_of(&first), held(&second).unwrap().0.as_str()), (Phase::Active, "MaxWearers"));
+    assert!(first.finalizers().iter().any(|name| name == "society.zeta.io/swap-off"));
+    let status = first.status.as_ref().unwrap();
     assert!(status.bound_at.is_some() && status.expires_at > status.bound_at);
     bench.phase(&first, Phase::Expired).await;
-    bench.until(&second, "succeeds", |binding| phase_of(binding).is_worn()).await;
-    assert_eq!(bench.reasons(&first).await, ["Admitted", "WarmedUp", "TermEnded"]);
+    since(&bench.bindings(), &second, |binding| phase_of(binding).is_worn()).await;
+    assert_eq!(bench.reasons(&first).await, ["Admitted", "TermEnded"]);
     let (transitions, throttled) = bench.records(&second).await;
     assert_eq!(transitions[0].spec.reason.as_deref(), Some("Succeeded"));
-    assert_eq!(transitions[0].spec.previous_wearer.as_ref().unwrap().spiffe_id, bench.spiffe("ann"));
+    assert_eq!(transitions[0].spec.previous_wearer.as_ref().unwrap().spiffe_id, first.spec.wearer.spiffe_id);
     let [throttled] = throttled.as_slice() else { panic!("{throttled:#?}") };
     assert_eq!(
         (throttled.spec.event, throttled.spec.throttle_name.as_deref()),
@@ -69,7 +74,7 @@ async fn waiting_request_has_a_reason_and_one_record() {
     let (transitions, throttled) = bench.records(&binding).await;
     assert!(transitions.is_empty());
     assert_eq!(throttled.len(), 1);
-    assert!(operator.metric("hatrack_operator_held{reason=\"Quorum\"}").await >= 1.0);
+    operator.reaches("hatrack_operator_held{reason=\"Quorum\"}", 1.0).await;
     bench.release(&binding).await;
     gone(&bench.bindings(), &binding.name_any()).await;
     assert_eq!(bench.reasons(&binding).await, ["Withdrawn"]);

@@ -29,7 +29,7 @@ async fn authority_of_a_binding_deleted_without_a_running_operator_ends_at_the_n
     for name in &names {
         soon("the role binding", until(&bindings, name, |_| true)).await;
     }
-    drop(operator);
+    cluster.kill(operator).await;
     bench.release(&orderly).await;
     bench.release(&forced).await;
     // Without the finalizer, no operator sees the deletion of the binding.
@@ -84,12 +84,13 @@ async fn operator_reconnects_to_a_restarted_api_server() {
 async fn transition_recorded_by_another_operator_is_completed() {
     let cluster = breakable().await;
     let bench = Bench::in_cluster(&cluster).await;
-    let hat = bench.hat(json!({"termSeconds": 4})).await;
+    let hat = bench.hat(json!({"termSeconds": 1})).await;
     let identity = cluster.identity();
     let proxy = FaultProxy::start(&cluster.plane, &identity).unwrap();
-    let operator = Setup::new(&cluster.kubeconfig(proxy.url())).start(cluster.plane.folder());
-    operator.ready().await;
     let binding = bench.ask(&hat, "ann").await;
+    // The operator waits for this answer, however long ago the term has ended.
+    proxy.answer_late(Matcher::new(Method::PATCH, format!("/{}/status", binding.name_any())), Duration::MAX);
+    let operator = Setup::new(&cluster.kubeconfig(proxy.url())).start(cluster.plane.folder());
     let active = bench.phase(&binding, Phase::Active).await;
     // From now on, the operator receives no events. When the term ends, it decides with what it knows.
     proxy.stale_watches();
@@ -105,10 +106,11 @@ async fn transition_recorded_by_another_operator_is_completed() {
     record.metadata.namespace = Some(hatrack_api::SYSTEM_NAMESPACE.to_owned());
     let swaps: Api<HatSwap> = Api::namespaced(bench.forger.clone(), hatrack_api::SYSTEM_NAMESPACE);
     swaps.create(&PostParams::default(), &record).await.unwrap();
+    proxy.restore().unwrap();
     bench.phase(&binding, Phase::Revoked).await;
     assert_eq!(bench.reasons(&binding).await, ["Admitted", "Revoked"]);
     let overtaken = "hatrack_operator_actions_total{action=\"record\",outcome=\"overtaken\"}";
-    assert!(operator.metric(overtaken).await > 0.0, "the record was there already");
+    operator.reaches(overtaken, 1.0).await;
 }
 
 #[tokio::test]
@@ -183,10 +185,12 @@ async fn expired_certificate_of_the_operator_is_reported_and_its_successor_is_lo
     let hat = bench.hat(json!({})).await;
     let folder = cluster.plane.folder();
     let file = folder.join("renewed.kubeconfig");
-    let short = cluster.plane.client_certificate("society:operator", &[], Duration::from_secs(10)).unwrap();
-    std::fs::rename(cluster.plane.kubeconfig_for(&short).unwrap(), &file).unwrap();
-    let operator = Setup::new(&file).start(folder);
+    std::fs::rename(cluster.kubeconfig(cluster.plane.url()), &file).unwrap();
+    let operator = Setup::new(&file).with_short_lease().start(folder);
     operator.ready().await;
+    // It expires while the operator uses it, or before that on a busy machine.
+    let short = cluster.plane.client_certificate("society:operator", &[], Duration::from_secs(2)).unwrap();
+    std::fs::rename(cluster.plane.kubeconfig_for(&short).unwrap(), &file).unwrap();
     operator.not_ready("Unauthorized").await;
     let line = operator.says("failed to write the leader's Lease").await;
     assert!(line["hint"].as_str().unwrap().contains("renew the operator's certificate"), "{line}");

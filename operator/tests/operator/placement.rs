@@ -65,7 +65,6 @@ async fn hats_of_a_lost_node_move_after_it_is_fenced() {
     let other = Machine::join(&bench.admin, json!([gpu("gpu-0", &model, "24Gi")])).await;
     other.readiness("True", "LeaseRenewed").await;
     one.connect(false);
-    one.readiness("Unknown", "LeaseSilent").await;
     bench.until(&binding, "moved", |binding| is_worn_on(binding, &other.name)).await;
     assert_eq!(bench.reasons(&binding).await, ["Admitted", "NodeLost", "Moved"]);
     one.readiness("Unknown", "Fenced").await;

@@ -14,9 +14,6 @@ const PERIODS: &str = r#"
 lease = "3s"
 stop = "1s"
 device-grace = "1s"
-[requests]
-text = "200ms"
-set-aside = "500ms"
 [canary]
 period = "500ms"
 retry = "100ms"
@@ -28,14 +25,16 @@ max = "500ms"
 /// A leader that is replaced soon after it falls silent.
 const SHORT_LEASE: &str = "period = \"100ms\"\ndeadline = \"1500ms\"\nduration = \"2s\"\n";
 
-/// One that a busy host does not silence. It keeps later operators waiting unless it is stopped.
-const LONG_LEASE: &str = "period = \"1s\"\ndeadline = \"50s\"\nduration = \"60s\"\n";
+/// One that a busy host does not silence. It keeps later operators waiting until it is stopped or the Lease is deleted.
+const LONG_LEASE: &str = "period = \"1s\"\ndeadline = \"9m\"\nduration = \"10m\"\n";
 
 /// Configuration of an operator.
 #[derive(Debug, Clone)]
 pub struct Setup {
     /// Keys of the table `[leader]`.
     leader: &'static str,
+    /// How long an object is skipped after a rejected write.
+    pub set_aside: &'static str,
     /// Keys of the table `[api]`.
     pub api: String,
     /// Further tables.
@@ -50,20 +49,21 @@ impl Setup {
 
     /// An operator that finds its access in the files of its pod.
     pub fn in_pod() -> Self {
-        Self { leader: SHORT_LEASE, api: String::new(), tables: String::new() }
+        Self { leader: LONG_LEASE, set_aside: "500ms", api: String::new(), tables: String::new() }
     }
 
-    /// The same with a lease that lasts as long as any test.
-    pub fn with_long_lease(self) -> Self {
-        Self { leader: LONG_LEASE, ..self }
+    /// The same with a lease that ends soon, for tests of a takeover. A busy host may silence it at any time.
+    pub fn with_short_lease(self) -> Self {
+        Self { leader: SHORT_LEASE, ..self }
     }
 
     /// The command that starts the operator.
     pub fn command(&self, folder: &Path) -> Command {
         let file = folder.join(format!("operator-{}.toml", next_number()));
         let api =
-            format!("listen = \"127.0.0.1:0\"\n[api]\nrequest-timeout = \"2s\"\nwatch-silence = \"20s\"\n{}", self.api);
-        std::fs::write(&file, format!("{api}[leader]\n{}{PERIODS}{}", self.leader, self.tables)).unwrap();
+            format!("listen = \"127.0.0.1:0\"\n[api]\nrequest-timeout = \"1m\"\nwatch-silence = \"4m\"\n{}", self.api);
+        let requests = format!("[requests]\ntext = \"200ms\"\nset-aside = \"{}\"\n", self.set_aside);
+        std::fs::write(&file, format!("{api}{requests}[leader]\n{}{PERIODS}{}", self.leader, self.tables)).unwrap();
         let mut command = Command::new(PROGRAM);
         command.args(["run", "--log-format", "json", "--config"]).arg(&file);
         command.env("HATRACK_LOG", "info,hatrack_operator=debug").stdin(Stdio::null());

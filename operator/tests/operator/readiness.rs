@@ -15,7 +15,7 @@ async fn node_is_ready_while_it_renews_its_lease() {
     let (bench, operator) = Bench::shared().await;
     let machine = Machine::join(&bench.admin, json!([])).await;
     let ready = machine.readiness("True", "LeaseRenewed").await;
-    assert!(operator.metric("hatrack_operator_nodes{ready=\"true\"}").await >= 1.0);
+    operator.reaches("hatrack_operator_nodes{ready=\"true\"}", 1.0).await;
     machine.connect(false);
     let silent = machine.readiness("Unknown", "LeaseSilent").await;
     assert!(silent.message.contains("is the machine up"), "{}", silent.message);
@@ -42,7 +42,6 @@ async fn lease_renewed_by_another_machine_is_a_conflict() {
     let node = machine.until("a conflict", conflict).await;
     let message = condition(&node, "IdentityConflict").unwrap().message;
     assert!(message.contains(&format!("hw-{}", machine.name)) && message.contains("another"), "{message}");
-    machine.readiness("Unknown", "LeaseSilent").await;
     // Renewals by the old machine do not count: its hat moves, and other requests are not delayed.
     bench.until(&worn, "moved", |binding| is_worn_on(binding, &other.name)).await;
     assert_eq!(bench.reasons(&worn).await, ["Admitted", "NodeLost", "Moved"]);

@@ -78,7 +78,6 @@ fn overtake(proxy: &FaultProxy, namespace: &str) {
 async fn operator_uses_exactly_its_permissions() {
     let cluster = breakable().await;
     let bench = Bench::in_cluster(&cluster).await;
-    cluster.forget_leader().await;
     forget_announcements(&bench).await;
     let before = cluster.plane.requests_of("society:operator").unwrap().len();
     cluster.policy(&json!({"ttlSecondsAfterEnd": 1, "swapRetentionDays": 1, "nodeGraceSeconds": 1})).await;

@@ -13,31 +13,29 @@ use nix::sys::signal::Signal;
 use serde_json::json;
 use tokio::time::{Duration, sleep};
 
-use crate::cluster::{Bench, breakable, gone, held, phase_of};
+use crate::cluster::{Bench, Cluster, breakable, gone, held, phase_of};
 use crate::machine::{Machine, gpu};
 use crate::program::Setup;
 
 /// Number of simultaneous requests: enough to kill a leader while it handles them.
 const MANY: usize = 30;
 
+const LEADS: &str = "hatrack_operator_leads";
+const RECORDS: &str = "hatrack_operator_actions_total{action=\"record\",outcome=\"done\"}";
+
 async fn leads(operator: &Program) {
-    let asked = async {
-        while operator.metric("hatrack_operator_leads").await < 1.0 {
-            sleep(Duration::from_millis(50)).await;
-        }
-    };
-    soon("a leader", asked).await;
+    operator.reaches(LEADS, 1.0).await;
 }
 
-/// Waits until this operator has carried out so many actions.
-async fn acted(operator: &Program, action: &str, times: f64) {
-    let name = format!("hatrack_operator_actions_total{{action=\"{action}\",outcome=\"done\"}}");
-    let asked = async {
-        while operator.metric(&name).await < times {
-            sleep(Duration::from_millis(5)).await;
-        }
-    };
-    soon(action, asked).await;
+/// Starts a leader and a follower with short leases. The follower is paused until it gets SIGCONT, so that it cannot take over from a leader
+/// that is only slow.
+async fn leader_and_paused_follower(cluster: &Cluster, leader: Setup) -> (Program, Program) {
+    let first = leader.with_short_lease().start(cluster.plane.folder());
+    leads(&first).await;
+    let second = cluster.operator().with_short_lease().start(cluster.plane.folder());
+    second.ready().await;
+    second.signal(Signal::SIGSTOP);
+    (first, second)
 }
 
 async fn ask_many(bench: &Bench, hat: &str) -> Vec<HatBinding> {
@@ -53,26 +51,19 @@ async fn killed_leader_is_replaced_without_duplicate_records() {
     let cluster = breakable().await;
     let bench = Bench::in_cluster(&cluster).await;
     let hat = bench.hat(json!({})).await;
-    let setup = cluster.operator();
-    let first = setup.start(cluster.plane.folder());
-    leads(&first).await;
-    let second = setup.start(cluster.plane.folder());
-    second.ready().await;
-    assert!(second.metric("hatrack_operator_leads").await < 1.0, "one leads");
-    let before = first.metric("hatrack_operator_actions_total{action=\"record\",outcome=\"done\"}").await;
+    let (first, second) = leader_and_paused_follower(&cluster, cluster.operator()).await;
+    let before = first.metric(RECORDS).await;
     let (bindings, ()) = tokio::join!(ask_many(&bench, &hat), async {
-        acted(&first, "record", before + 5.0).await;
+        first.reaches(RECORDS, before + 5.0).await;
         first.signal(Signal::SIGKILL);
+        second.signal(Signal::SIGCONT);
     });
     timed("a leader was killed, all are Active", all_active(&bench, &bindings)).await;
     for binding in &bindings {
         assert_eq!(bench.reasons(binding).await, ["Admitted"]);
     }
-    leads(&second).await;
-    assert!(
-        second.metric("hatrack_operator_actions_total{action=\"record\",outcome=\"done\"}").await > 0.0,
-        "both recorded"
-    );
+    bench.phase(&bench.ask(&hat, "last").await, Phase::Active).await;
+    second.reaches(RECORDS, 1.0).await;
 }
 
 #[tokio::test]
@@ -80,14 +71,11 @@ async fn paused_leader_overwrites_nothing_when_it_continues() {
     let cluster = breakable().await;
     let bench = Bench::in_cluster(&cluster).await;
     let hat = bench.hat(json!({})).await;
-    let setup = cluster.operator();
-    let first = setup.start(cluster.plane.folder());
-    leads(&first).await;
-    let second = setup.start(cluster.plane.folder());
-    second.ready().await;
+    let (first, second) = leader_and_paused_follower(&cluster, cluster.operator()).await;
     let (bindings, ()) = tokio::join!(ask_many(&bench, &hat), async {
-        acted(&first, "record", 5.0).await;
+        first.reaches(RECORDS, 5.0).await;
         first.signal(Signal::SIGSTOP);
+        second.signal(Signal::SIGCONT);
     });
     timed("a leader was stopped, all are Active", all_active(&bench, &bindings)).await;
     leads(&second).await;
@@ -137,9 +125,20 @@ async fn stopped_leader_releases_its_lease() {
 #[tokio::test]
 async fn new_leader_with_stale_watches_lists_everything_first() {
     let cluster = breakable().await;
-    let bench = Bench::in_cluster(&cluster).await;
-    let hat = bench.hat(json!({"maxWearers": 1, "throttles": {"cooldownSeconds": 12}})).await;
-    cluster.forget_leader().await;
+    for cooldown in [6, 30, 150] {
+        if takes_over_with_stale_watches(&cluster, cooldown).await {
+            return;
+        }
+        cluster.forget_leader().await;
+    }
+    panic!("each cooldown ended before the hat was taken");
+}
+
+/// A request waits for its cooldown, and the follower does not hear that somebody else takes the hat. Returns `false` if the machine was too
+/// slow to arrange that within the cooldown.
+async fn takes_over_with_stale_watches(cluster: &Cluster, cooldown: u32) -> bool {
+    let bench = Bench::in_cluster(cluster).await;
+    let hat = bench.hat(json!({"maxWearers": 1, "throttles": {"cooldownSeconds": cooldown}})).await;
     let first = cluster.operator().start(cluster.plane.folder());
     leads(&first).await;
     let proxy = FaultProxy::start(&cluster.plane, &cluster.identity()).unwrap();
@@ -151,25 +150,25 @@ async fn new_leader_with_stale_watches_lists_everything_first() {
     gone(&bench.bindings(), &worn.name_any()).await;
     let waiting = bench.ask(&hat, "ann").await;
     let is_held = |binding: &HatBinding, rule: &str| held(binding).is_some_and(|(reason, _)| reason == rule);
-    bench.until(&waiting, "held", |binding| is_held(binding, "Cooldown")).await;
-    let known = async {
-        while second.metric("hatrack_operator_held{reason=\"Cooldown\"}").await < 1.0 {
-            sleep(Duration::from_millis(50)).await;
-        }
-    };
-    soon("that the follower knows who waits", known).await;
+    let decided = |binding: &HatBinding| phase_of(binding).is_worn() || is_held(binding, "MaxWearers");
+    tokio::select! {
+        () = second.reaches("hatrack_operator_held{reason=\"Cooldown\"}", 1.0) => {}
+        _ = bench.phase(&waiting, Phase::Active) => return false,
+    }
     // From now on, the follower receives no events on its open watches, as after a silently lost connection. New requests work.
     proxy.stale_watches();
     proxy.restore().unwrap();
     let unheard = bench.ask(&hat, "bob").await;
-    bench.phase(&unheard, Phase::Active).await;
+    if phase_of(&bench.until(&unheard, "a decision", decided).await) != Phase::Active {
+        return false;
+    }
     assert!(first.stop().await.success());
     leads(&second).await;
-    let decided = |binding: &HatBinding| phase_of(binding).is_worn() || is_held(binding, "MaxWearers");
     let waiting = bench.until(&waiting, "the end of the cooldown", decided).await;
     assert_eq!(phase_of(&waiting), Phase::Pending, "somebody else wears the hat");
     assert_eq!(bench.reasons(&waiting).await, [] as [String; 0]);
     assert_eq!(bench.reasons(&unheard).await, ["Admitted"]);
+    true
 }
 
 /// Number of devices: fewer than requests.
@@ -188,15 +187,17 @@ async fn disconnected_leader_is_replaced_without_duplicate_records_or_devices() 
             "selectors": [format!("device.attributes.model == '{model}'")]}]);
         let hat = bench.hat(json!({"requirements": {"devices": wanted}})).await;
         cluster.forget_leader().await;
-        let first = Setup::new(&cluster.kubeconfig(proxy.url())).start(cluster.plane.folder());
-        leads(&first).await;
-        let second = cluster.operator().start(cluster.plane.folder());
-        second.ready().await;
-        let before = first.metric("hatrack_operator_actions_total{action=\"record\",outcome=\"done\"}").await;
+        let (first, second) = leader_and_paused_follower(&cluster, Setup::new(&cluster.kubeconfig(proxy.url()))).await;
+        let before = first.metric(RECORDS).await;
         let (bindings, ()) = tokio::join!(ask_many(&bench, &hat), async {
-            acted(&first, "record", before + 3.0).await;
+            first.reaches(RECORDS, before + 3.0).await;
             // Requests without an answer may have been carried out.
-            if fault == "cut" { proxy.cut().await } else { proxy.stall() }
+            if fault == "cut" {
+                proxy.cut().await
+            } else {
+                proxy.stall()
+            }
+            second.signal(Signal::SIGCONT);
         });
         timed(&format!("a leader {words}, another leads"), leads(&second)).await;
         all_settled(&bench, &bindings).await;
@@ -251,16 +252,16 @@ async fn killed_follower_has_no_effect() {
     let cluster = breakable().await;
     let bench = Bench::in_cluster(&cluster).await;
     let hat = bench.hat(json!({})).await;
-    cluster.forget_leader().await;
-    let setup = cluster.operator().with_long_lease();
+    let setup = cluster.operator();
     let first = setup.start(cluster.plane.folder());
     leads(&first).await;
     let second = setup.start(cluster.plane.folder());
     second.ready().await;
+    assert!(second.metric(LEADS).await < 1.0, "one leads");
     let leader = cluster.leader().await.spec.unwrap();
-    let before = first.metric("hatrack_operator_actions_total{action=\"record\",outcome=\"done\"}").await;
+    let before = first.metric(RECORDS).await;
     let (bindings, ()) = tokio::join!(ask_many(&bench, &hat), async {
-        acted(&first, "record", before + 5.0).await;
+        first.reaches(RECORDS, before + 5.0).await;
         second.signal(Signal::SIGKILL);
     });
     timed("a follower was killed, all are Active", all_active(&bench, &bindings)).await;
