@@ -1,5 +1,9 @@
-//! Updates against a real API server, operator, agents and kubectl. The cases share one cluster, which takes long to start.
+//! Updates against a real API server, operator, agents and kubectl. The cases share one cluster, which takes long to start. Each begins
+//! with the same machines, and runs even if an earlier one has failed.
 
+use std::panic::AssertUnwindSafe;
+
+use futures::FutureExt;
 use hatrack_fake_fleet::{Desk, Rack};
 use hatrack_testbed::{Server, program};
 use serde_json::json;
@@ -26,22 +30,71 @@ async fn a_cluster_is_updated_and_each_fault_stops_the_run() {
     let mut rack = Rack::start(crate::desk(), &operator).await;
     for (name, class) in HOSTS.into_iter().zip(["control-plane", "gpu-worker", "gpu-worker"]) {
         rack.add(&agent, name, class).await;
-        rack.desk.set_system(name, "second", if name == "gpu-2" { "first" } else { "second" });
     }
+    let (desk, mut failed) = (&rack.desk, Vec::new());
+    macro_rules! cases {
+        ($($case:ident($with:expr)),* $(,)?) => {$(
+            reset(&rack, !failed.is_empty()).await;
+            if AssertUnwindSafe(Box::pin($case($with))).catch_unwind().await.is_err() {
+                failed.push(stringify!($case));
+            }
+        )*};
+    }
+    cases![
+        nothing_changes_before_the_copy_is_done(desk),
+        the_api_may_be_away_while_the_server_restarts(&rack),
+        a_refused_drain_changes_nothing(desk),
+        a_missing_device_brings_the_old_system_back(desk),
+        an_interrupt_brings_the_old_system_back(desk),
+        the_next_run_continues_the_trial_of_a_killed_one(desk),
+        a_terminal_keeps_only_the_results(desk),
+        the_cordon_of_a_person_stays(desk),
+        // Last, because it changes the hosts of the flake.
+        a_running_node_is_neither_switched_off_nor_installed(desk),
+    ];
+    assert!(failed.is_empty(), "these cases failed: {failed:?}");
+}
+
+/// Every machine runs its first system with all its devices. The flake has a new system for gpu-1, with a reboot, and for gpu-2, without one.
+async fn reset(rack: &Rack, has_failed: bool) {
     let desk = &rack.desk;
-    nothing_changes_before_the_copy_is_done(desk).await;
-    the_api_may_be_away_while_the_server_restarts(&rack).await;
-    a_refused_drain_changes_nothing(desk).await;
-    a_missing_device_brings_the_old_system_back(desk).await;
-    the_next_run_continues_the_trial_of_a_killed_one(desk).await;
-    a_terminal_keeps_only_the_results(desk).await;
-    the_cordon_of_a_person_stays(desk).await;
-    a_running_node_is_neither_switched_off_nor_installed(desk).await;
+    for (name, system, boot) in
+        [("control-1", "first", "first"), ("gpu-1", "second", "second"), ("gpu-2", "second", "first")]
+    {
+        desk.set_system(name, system, boot);
+        desk.shell(&format!("cd {name}; rm -f gate on-* trial; echo /nix/store/first | tee system >default")).await;
+    }
+    if has_failed {
+        if desk.shell("kubectl get --raw /livez || true").await.is_empty() {
+            rack.plane.start(Server::ApiServer).await.unwrap();
+        }
+        desk.shell(&format!("rm -f ./*.fails; cd gpu-1; [ ! -e away ] || {{ {PLUG_IN}; }}")).await;
+        desk.shell("kubectl delete pods --all --force; kubectl delete lease -n society-system hatrack.update --ignore-not-found").await;
+        desk.fleet("update --uncordon").ends(0, "").await;
+    }
+    desk.shell(&format!("kubectl uncordon gpu-1; cd gpu-1; {}", until_reported("8/8"))).await;
+    desk.write("calls", "");
+}
+
+const PLUG_IN: &str = "mv away tree/sys/bus/pci/devices/0000:1b:00.0";
+
+/// A script for the folder of gpu-1 that waits until its agent reports these GPUs.
+fn until_reported(gpus: &str) -> String {
+    format!(
+        "kill -HUP $(<pid); kubectl wait clusternode/gpu-1 --timeout 3m --for 'jsonpath={{.status.summary.gpus}}={gpus}' >&2"
+    )
+}
+
+/// The new system of gpu-1 lacks a GPU, and the cluster knows that before the trial is judged.
+fn lose_a_device(desk: &Desk) {
+    desk.write("gpu-1/on-begin", format!("mv tree/sys/bus/pci/devices/0000:1b:00.0 away; {}", until_reported("7/7")));
+    desk.write("gpu-1/on-back", PLUG_IN);
 }
 
 async fn nothing_changes_before_the_copy_is_done(desk: &Desk) {
     let plan = "1. 1 machine at a time\n  control-1  reboots\n2. 1 machine at a time\n  gpu-1  reboots\n\
                 3. 1 machine at a time\n  gpu-2  switches without a reboot\nWith 1 server, the API is away";
+    desk.set_system("control-1", "second", "second");
     desk.fleet("update --dry-run").ends(0, plan).await;
     desk.fleet("update").ends(2, "Update 3 machines? [y/N] \nerror: the answer was not yes").await;
     desk.fleet("update gpu-9").ends(2, "the flake has no host gpu-9").await;
@@ -58,6 +111,7 @@ async fn nothing_changes_before_the_copy_is_done(desk: &Desk) {
 
 async fn the_api_may_be_away_while_the_server_restarts(rack: &Rack) {
     let desk = &rack.desk;
+    desk.set_system("control-1", "second", "second");
     desk.shell("mkfifo control-1/gate; echo 'read <gate' >control-1/on-begin").await;
     let mut run = desk.fleet("update --settle 1s control-1");
     run.types("y").await;
@@ -83,8 +137,15 @@ async fn a_refused_drain_changes_nothing(desk: &Desk) {
 }
 
 async fn a_missing_device_brings_the_old_system_back(desk: &Desk) {
-    desk.write("gpu-1/on-begin", "mkdir -p away; mv tree/sys/bus/pci/devices/0000:1b:00.0 away");
-    desk.write("gpu-1/on-back", "mv away/* tree/sys/bus/pci/devices; rm on-begin on-back");
+    lose_a_device(desk);
+    // The trial lasts until the timeout, which also limits the drain.
+    let run = desk.fleet(&format!("{UPDATE} --timeout 15s"));
+    run.ends(1, "gpu-1  back on the old system: 1 of 8 devices got worse").await;
+    assert_eq!((&*calls(desk), &*cordons(desk).await), ("gpu-1 begin, gpu-1 back", ""));
+}
+
+async fn an_interrupt_brings_the_old_system_back(desk: &Desk) {
+    lose_a_device(desk);
     let mut run = desk.fleet(UPDATE);
     run.says("gpu-1: on trial: 1 of 8 devices got worse").await;
     run.interrupt();
@@ -110,7 +171,7 @@ async fn the_next_run_continues_the_trial_of_a_killed_one(desk: &Desk) {
 
 async fn a_terminal_keeps_only_the_results(desk: &Desk) {
     const ERASE_LINE: &str = "\u{1b}[2K";
-    desk.set_system("gpu-2", "third", "first");
+    desk.set_system("gpu-1", "first", "first");
     let update = format!("stty cols 80 rows 24; '{}' {UPDATE}", env!("CARGO_BIN_EXE_hatrack-fleet"));
     let drawn =
         desk.shell(&format!("TERM=xterm script --quiet --return --command \"{update}\" /dev/null </dev/null")).await;
@@ -121,13 +182,13 @@ async fn a_terminal_keeps_only_the_results(desk: &Desk) {
 
 async fn the_cordon_of_a_person_stays(desk: &Desk) {
     desk.shell("kubectl cordon gpu-1").await;
-    desk.set_system("gpu-1", "third", "third");
     kill_during_the_trial(desk).await;
     desk.fleet("update --uncordon").ends(0, "Uncordoned gpu-1").await;
     assert_eq!(cordons(desk).await, "Node/gpu-1 ");
 }
 
 async fn a_running_node_is_neither_switched_off_nor_installed(desk: &Desk) {
+    desk.shell("kubectl cordon gpu-1").await;
     for name in ["gpu-1", "gpu-2", "gpu-3"] {
         desk.declare(name, &json!({"power": {"by": "ipmi", "address": "127.0.0.1", "user": "admin"}}));
     }
