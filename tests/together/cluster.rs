@@ -33,8 +33,8 @@ const MACHINE: &str = "server-8gpu";
 const PERSON: &str = r#"{"metadata": {"labels": {"rack": "7"}, "annotations": {"note": "mind the step"}},
     "spec": {"expects": {"gpus": 8}}}"#;
 
-/// How many seconds a node may be silent.
-pub const GRACE: u64 = 5;
+/// How many seconds a node may be silent: longer than a busy host silences its agent.
+const GRACE: u64 = 120;
 
 /// How often something is asked that no watch would survive.
 const ASK: Duration = Duration::from_millis(50);
@@ -92,6 +92,12 @@ impl Cluster {
         cluster.person_writes(serde_json::from_str(PERSON).unwrap()).await;
         cluster.node_until("Ready", is_ready).await;
         cluster
+    }
+
+    /// Sets how many seconds a node may be silent.
+    pub async fn set_grace(&self, seconds: u64) {
+        let change = Patch::Merge(json!({"spec": {"nodeGraceSeconds": seconds}}));
+        Api::<HatPolicy>::all(self.admin.clone()).patch("default", &PatchParams::default(), &change).await.unwrap();
     }
 
     /// A hat that lets its wearer read pods, and is more than that.

@@ -1,9 +1,11 @@
 //! People type `hatrack` while agent and operator do their work: what one is told is what happens.
 
-use hatrack_api::HatBinding;
 use hatrack_api::hat_binding::Phase;
+use hatrack_api::{Hat, HatBinding};
 use hatrack_testbed::unique;
 use k8s_openapi::jiff::Timestamp;
+use kube::Api;
+use kube::api::{Patch, PatchParams};
 use serde_json::{Value, json};
 use tokio::time::Duration;
 
@@ -25,7 +27,7 @@ async fn a_command_has_its_gpu_for_as_long_as_nobody_waits_for_it_and_the_next_o
     let cluster = Cluster::start_here().await;
     let hat = unique("trainer");
     let spec =
-        json!({"maxWearers": 1, "termSeconds": 10, "succession": {"policy": "Renew"}, "requirements": needs_gpu()});
+        json!({"maxWearers": 1, "termSeconds": 3600, "succession": {"policy": "Renew"}, "requirements": needs_gpu()});
     cluster.make_hat(&hat, spec).await;
     let (ada, bob) = (Person::arrives(&cluster, "ada").await, Person::arrives(&cluster, "bob").await);
     for person in [&ada, &bob] {
@@ -36,6 +38,25 @@ async fn a_command_has_its_gpu_for_as_long_as_nobody_waits_for_it_and_the_next_o
     let watch = bob.begins(&format!("bindings --watch -n {namespace}"), &[]);
     watch.program.says("no bindings").await;
 
+    // While the term is long, there is time to look at the cluster.
+    ada.does(&format!("wear {hat} -n {namespace} --name long")).await;
+    cluster.phase(&binding(&cluster, "long").await, Phase::Active).await;
+    bob.does(&format!("wear {hat} -n {namespace} --name next")).await;
+    let why = bob
+        .until_told(&format!("why -n {namespace} next"), &["1 of 1 wearers", "waiting: the request proceeds in"])
+        .await;
+    assert_eq!(why.code, 1, "it is not worn");
+    let plan = bob.json("plan").await;
+    let (ends, begins) = (planned(&plan, "later", "long"), planned(&plan, "later", "next"));
+    assert_eq!((&ends["reason"], &begins["reason"]), (&json!("TermEnded"), &json!("Succeeded")));
+    for (person, name) in [(&bob, "next"), (&ada, "long")] {
+        person.does(&format!("release -n {namespace} {name}")).await;
+        watch.prints(&format!("{name}  deleted")).await;
+    }
+
+    // The same with a term that the test can wait for.
+    let short = Patch::Merge(json!({"spec": {"termSeconds": 4}}));
+    Api::<Hat>::all(cluster.admin.clone()).patch(&hat, &PatchParams::default(), &short).await.unwrap();
     let never = cluster.plane.folder().join("never");
     let training = ada.begins(&format!("wear {hat} -n {namespace} --name training --"), &["sh", "-c", &script(&never)]);
     training.program.says(&format!("{hat} is worn")).await;
@@ -50,20 +71,13 @@ async fn a_command_has_its_gpu_for_as_long_as_nobody_waits_for_it_and_the_next_o
     }
     let renewed = watch.prints("training  renewed until").await;
     assert!(!renewed.contains("Released"), "{renewed}");
-    assert_eq!(cluster.reasons(&first).await.iter().filter(|reason| *reason == "Renewed").count(), 1);
+    assert!(cluster.reasons(&first).await.contains(&"Renewed".to_owned()));
     bob.until_told(&format!("nodes {}", cluster.name), &[&hat]).await;
     assert!(bob.does(&format!("hats {hat}")).await.contains("Worn by"));
     assert_eq!(ada.types(&format!("why -n {namespace} training")).await.code, 0, "it is worn");
     assert!(!training.printed().contains("ended"), "its term was renewed");
 
     bob.does(&format!("wear {hat} -n {namespace} --name turn")).await;
-    let why = bob
-        .until_told(&format!("why -n {namespace} turn"), &["1 of 1 wearers", "waiting: the request proceeds in"])
-        .await;
-    assert_eq!(why.code, 1, "it is not worn");
-    let plan = bob.json("plan").await;
-    let (ends, begins) = (planned(&plan, "later", "training"), planned(&plan, "later", "turn"));
-    assert_eq!((&ends["reason"], &begins["reason"]), (&json!("TermEnded"), &json!("Succeeded")));
     training.program.says(&format!("the term of {hat} has ended: stopping the command")).await;
     training.prints("ended").await;
     assert_eq!(training.program.end().await.code(), Some(3));

@@ -3,7 +3,10 @@
 use hatrack_testbed::{Server, timed};
 use tokio::time::{Duration, sleep};
 
-use crate::cluster::{Cluster, GRACE};
+use crate::cluster::Cluster;
+
+/// The test of an outage waits for this many seconds, and the agent has as many to come back afterwards.
+const GRACE: u64 = 15;
 
 #[tokio::test]
 async fn servers_that_are_killed_and_started_again_lose_nothing() {
@@ -40,6 +43,7 @@ async fn servers_that_are_killed_and_started_again_lose_nothing() {
 #[tokio::test]
 async fn an_outage_longer_than_the_grace_gives_no_node_up_that_comes_back() {
     let cluster = Cluster::start().await;
+    cluster.set_grace(GRACE).await;
     let worn = cluster.wear("ann").await;
     cluster.wears(&[&worn]).await;
     cluster.plane.kill(Server::ApiServer).unwrap();
