@@ -11,7 +11,7 @@ use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 use ratatui::style::Color;
 use serde_json::{Value, json};
 
-use super::{Look, Setting, draw};
+use super::{Look, Setting, draw, event_line, summary};
 use crate::clock::now;
 use crate::cluster::watch::Change;
 use crate::output;
@@ -209,7 +209,6 @@ fn the_second_screen_has_agents_proposals_and_signals() {
         now(),
     );
     picture.limit::<Pheromone>(Some("lab".to_owned()));
-    // The health is then that of this time, and not of the clock.
     picture.lose(now(), &anyhow::anyhow!("failed to reach the API server"));
     press(&mut look, &picture, &[KeyCode::Char('5')]);
     assert_screen("agents", &picture, &look, (100, 24));
@@ -269,26 +268,44 @@ fn without_colours_only_bold_dim_and_reverse_are_used() {
     }
 }
 
+/// ratatui drops control characters by itself, which joins the words around them. The text output has no such net.
 #[test]
 fn text_of_others_cannot_manipulate_the_terminal() {
+    let evil = |word: &str| format!("{word}\u{1b}[2J\u{7}");
+    let assert_harmless = |text: &str, words: &[&str]| {
+        assert!(!text.contains(['\u{1b}', '\u{7}']), "{text:?}");
+        for word in words {
+            assert!(text.contains(word) && !text.contains(&format!("{word}[2J")), "{word} in\n{text}");
+        }
+    };
     let mut picture = picture();
-    let evil = "\u{1b}[2J\u{7}evil\n";
     let mut node = nodes().remove(0);
-    node.status.as_mut().unwrap().conditions.as_mut().unwrap()[1].message = evil.to_owned();
+    node.status.as_mut().unwrap().conditions.as_mut().unwrap()[1].message = evil("ofanode");
     picture.apply(Change::Applied(Box::new(node)), now());
-    picture.name = evil.to_owned();
+    picture.name = evil("named");
+    picture.lose(now(), &anyhow::anyhow!(evil("ofaserver")));
     let mut look = Look::default();
-    for _ in 0..2 {
-        let shown = screen(&picture, &look, (120, 24));
-        assert!(shown.contains("evil") && !shown.contains(['\u{1b}', '\u{7}']), "{shown}");
+    for _list_then_details in 0..2 {
+        assert_harmless(&screen(&picture, &look, (200, 60)), &["named", "ofaserver", "ofanode"]);
         press(&mut look, &picture, &[KeyCode::Enter]);
     }
+    assert_harmless(&summary(&picture, now(), &TimeZone::UTC), &["named", "ofaserver"]);
+    let mut event = picture.events().remove(0);
+    (event.about, event.text) = (evil("about"), evil("told"));
+    assert_harmless(&event_line(&event), &["about", "told"]);
+}
+
+/// Draws the screen, and checks that its first line is as much of the summary as fits.
+fn assert_headline(picture: &Picture, look: &Look, size: (u16, u16)) {
+    let (shown, summary) = (screen(picture, look, size), summary(picture, now(), &TimeZone::UTC));
+    let first = shown.lines().next().unwrap().trim();
+    assert!(summary.starts_with(first) && (size.0 < 5 || !first.is_empty()), "{size:?}:\n{shown}");
 }
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
     #[test]
-    fn no_size_and_no_key_causes_a_panic(
+    fn the_headline_is_drawn_at_any_size_and_after_any_key(
         width in 1..240_u16, height in 1..80_u16, keys in proptest::collection::vec(0..16_usize, 0..12)
     ) {
         const KEYS: [KeyCode; 16] = [
@@ -301,8 +318,8 @@ proptest! {
             for key in &keys {
                 press(&mut look, &picture, &[KEYS[*key]]);
             }
-            screen(&picture, &look, (width, height));
-            screen(&picture, &look, (width.min(12), height.min(4)));
+            assert_headline(&picture, &look, (width, height));
+            assert_headline(&picture, &look, (width.min(12), height.min(4)));
         }
     }
 }
@@ -311,6 +328,6 @@ proptest! {
 fn the_smallest_screens_are_drawn() {
     let picture = picture();
     for size in (1..8).flat_map(|width| (1..12).map(move |height| (width, height))) {
-        screen(&picture, &Look::default(), size);
+        assert_headline(&picture, &Look::default(), size);
     }
 }
