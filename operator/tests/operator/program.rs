@@ -10,10 +10,6 @@ pub const PROGRAM: &str = env!("CARGO_BIN_EXE_hatrack-operator");
 
 /// Short periods, so that tests need not wait.
 const PERIODS: &str = r#"
-[nodes]
-lease = "3s"
-stop = "1s"
-device-grace = "1s"
 [canary]
 period = "500ms"
 retry = "100ms"
@@ -23,7 +19,7 @@ max = "500ms"
 "#;
 
 /// A leader that is replaced soon after it falls silent.
-const SHORT_LEASE: &str = "period = \"100ms\"\ndeadline = \"1500ms\"\nduration = \"2s\"\n";
+const SHORT_LEASE: &str = "period = \"500ms\"\ndeadline = \"6s\"\nduration = \"7s\"\n";
 
 /// One that a busy host does not silence. It keeps later operators waiting until it is stopped or the Lease is deleted.
 const LONG_LEASE: &str = "period = \"1s\"\ndeadline = \"9m\"\nduration = \"10m\"\n";
@@ -35,6 +31,8 @@ pub struct Setup {
     leader: &'static str,
     /// How long an object is skipped after a rejected write.
     pub set_aside: &'static str,
+    /// How long a node is Ready without a renewal.
+    pub node_lease: &'static str,
     /// Keys of the table `[api]`.
     pub api: String,
     /// Further tables.
@@ -49,7 +47,7 @@ impl Setup {
 
     /// An operator that finds its access in the files of its pod.
     pub fn in_pod() -> Self {
-        Self { leader: LONG_LEASE, set_aside: "500ms", api: String::new(), tables: String::new() }
+        Self { leader: LONG_LEASE, set_aside: "500ms", node_lease: "3s", api: String::new(), tables: String::new() }
     }
 
     /// The same with a lease that ends soon, for tests of a takeover. A busy host may silence it at any time.
@@ -63,7 +61,9 @@ impl Setup {
         let api =
             format!("listen = \"127.0.0.1:0\"\n[api]\nrequest-timeout = \"1m\"\nwatch-silence = \"4m\"\n{}", self.api);
         let requests = format!("[requests]\ntext = \"200ms\"\nset-aside = \"{}\"\n", self.set_aside);
-        std::fs::write(&file, format!("{api}{requests}[leader]\n{}{PERIODS}{}", self.leader, self.tables)).unwrap();
+        let nodes = format!("[nodes]\nlease = \"{}\"\nstop = \"1s\"\ndevice-grace = \"1s\"\n", self.node_lease);
+        std::fs::write(&file, format!("{api}{nodes}{requests}[leader]\n{}{PERIODS}{}", self.leader, self.tables))
+            .unwrap();
         let mut command = Command::new(PROGRAM);
         command.args(["run", "--log-format", "json", "--config"]).arg(&file);
         command.env("HATRACK_LOG", "info,hatrack_operator=debug").stdin(Stdio::null());

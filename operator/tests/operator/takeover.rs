@@ -30,9 +30,15 @@ async fn leads(operator: &Program) {
 /// Starts a leader and a follower with short leases. The follower is paused until it gets SIGCONT, so that it cannot take over from a leader
 /// that is only slow.
 async fn leader_and_paused_follower(cluster: &Cluster, leader: Setup) -> (Program, Program) {
-    let first = leader.with_short_lease().start(cluster.plane.folder());
+    let start = |setup: Setup| {
+        let mut setup = setup.with_short_lease();
+        // A node that is only slow stays Ready.
+        setup.node_lease = "10m";
+        setup.start(cluster.plane.folder())
+    };
+    let first = start(leader);
     leads(&first).await;
-    let second = cluster.operator().with_short_lease().start(cluster.plane.folder());
+    let second = start(cluster.operator());
     second.ready().await;
     second.signal(Signal::SIGSTOP);
     (first, second)
@@ -178,6 +184,7 @@ const DEVICES: usize = 12;
 async fn disconnected_leader_is_replaced_without_duplicate_records_or_devices() {
     let cluster = breakable().await;
     let proxy = FaultProxy::start(&cluster.plane, &cluster.identity()).unwrap();
+    cluster.policy(&json!({"nodeGraceSeconds": 600})).await;
     for (fault, words) in [("cut", "is cut off"), ("stall", "is answered nothing")] {
         let bench = Bench::in_cluster(&cluster).await;
         let model = unique("model");
@@ -206,6 +213,7 @@ async fn disconnected_leader_is_replaced_without_duplicate_records_or_devices() 
         first.ready().await;
         check_unique(&bench, &hat, &bindings, &machine.name).await;
     }
+    cluster.without_delays().await;
 }
 
 /// Waits until each request is granted or waits for a device.
