@@ -287,7 +287,7 @@ fn text_of_others_cannot_manipulate_the_terminal() {
     let mut look = Look::default();
     for _list_then_details in 0..2 {
         assert_harmless(&screen(&picture, &look, (200, 60)), &["named", "ofaserver", "ofanode"]);
-        press(&mut look, &picture, &[KeyCode::Enter]);
+        press(&mut look, &picture, &[KeyCode::Down, KeyCode::Enter]);
     }
     assert_harmless(&summary(&picture, now(), &TimeZone::UTC), &["named", "ofaserver"]);
     let mut event = picture.events().remove(0);
