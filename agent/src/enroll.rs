@@ -207,9 +207,9 @@ impl CertificateManager {
         if text.trim().is_empty() {
             return Err(EnrollError::NoToken);
         }
-        let token: TokenFile = toml::from_str(&text)
+        let token: TokenFile = hatrack_service::config::parse(&text)
             .map_err(|source| EnrollError::TokenSyntax { path: path.clone(), source: Box::new(source) })?;
-        token.check().map_err(EnrollError::Token)?;
+        token.check().map_err(|invalid| EnrollError::token(&invalid))?;
         let theirs = format!("{} ({})", token.name, token.class);
         let ours = format!("{} ({})", self.requester.name, self.requester.class);
         if theirs == ours { Ok(token) } else { Err(EnrollError::AnotherMachine { theirs, ours }) }

@@ -1,11 +1,12 @@
 //! Replaces files atomically: after a crash, a file has either its old or its new content.
 
 use std::fs::{self, File};
-use std::io::{self, Read, Write};
+use std::io::{self, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, fchown};
 use std::path::{Path, PathBuf};
 
+use hatrack_service::file::{self, MAX_SIZE};
 use nix::errno::Errno;
 use nix::fcntl::{OFlag, openat, renameat};
 use nix::sys::stat::Mode;
@@ -47,7 +48,7 @@ impl Folder {
     /// Reads a regular file of the folder's owner. Anything else counts as missing.
     pub fn read(&self, name: &str) -> io::Result<Option<Vec<u8>>> {
         // Opening a pipe would otherwise block until it has a writer.
-        let mut file = match self.open_file(name, OFlag::O_RDONLY | OFlag::O_NONBLOCK) {
+        let file = match self.open_file(name, OFlag::O_RDONLY | OFlag::O_NONBLOCK) {
             Ok(file) => file,
             Err(Errno::ENOENT | Errno::ELOOP) => return Ok(None),
             Err(error) => return Err(error.into()),
@@ -57,9 +58,7 @@ impl Folder {
         if !metadata.is_file() || metadata.uid() != user.as_raw() {
             return Ok(None);
         }
-        let mut content = Vec::new();
-        file.read_to_end(&mut content)?;
-        Ok(Some(content))
+        file::read_open(file, MAX_SIZE).map(Some)
     }
 
     /// Replaces a file (mode 0600). The new file has its owner before it gets its name.

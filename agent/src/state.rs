@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use hatrack_discover::inventory::Inventory;
 use hatrack_discover::names::Names;
 use hatrack_discover::nvidia::Report;
+use hatrack_service::file::{self, MAX_SIZE};
 use serde::{Deserialize, Serialize};
 
 use crate::files;
@@ -58,7 +59,7 @@ impl StateFile {
     /// unreadable one stays, because its content may be valid.
     pub fn load(&self) -> Option<State> {
         let path = self.path();
-        let (error, kept_as) = match fs::read(&path) {
+        let (error, kept_as) = match file::read(&path, MAX_SIZE) {
             Ok(bytes) => match serde_json::from_slice(&bytes) {
                 Ok(state) => return Some(state),
                 Err(error) => {

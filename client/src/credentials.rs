@@ -11,8 +11,10 @@ use std::path::{Path, PathBuf};
 
 use hatrack_service::log::chain;
 use kube::Client;
-use kube::config::{InClusterError, KubeConfigOptions, Kubeconfig, KubeconfigError};
+use kube::config::{InClusterError, Kubeconfig, KubeconfigError};
 use tokio::sync::Mutex;
+
+use crate::kubeconfig::{self, referenced, without_secrets};
 
 /// Where a pod finds its token and the CA certificate. The kubelet renews both.
 const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
@@ -115,7 +117,7 @@ impl Credentials {
     async fn load(&self) -> Result<Loaded, CredentialsError> {
         let invalid = |error| CredentialsError::Kubeconfig(Box::new(error));
         let kubeconfig = match &self.source {
-            Source::File(path) => Some(Kubeconfig::read_from(path).map_err(invalid)?),
+            Source::File(path) => Some(kubeconfig::read(path).map_err(invalid)?),
             Source::Kubeconfig(kubeconfig) => Some(Kubeconfig::clone(kubeconfig)),
             Source::ServiceAccount => None,
         };
@@ -125,27 +127,17 @@ impl Credentials {
         }
         let versions = versions(&files);
         let config = match kubeconfig {
-            Some(kubeconfig) => kube::Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default())
-                .await
-                .map_err(invalid)?,
+            Some(kubeconfig) => kubeconfig::load(kubeconfig, None).await.map_err(invalid)?,
             None => kube::Config::incluster().map_err(CredentialsError::ServiceAccount)?,
         };
-        let client = (self.connect)(&config).map_err(|error| CredentialsError::Connect(Box::new(error)))?;
+        let client =
+            (self.connect)(&config).map_err(|error| CredentialsError::Connect(Box::new(without_secrets(error))))?;
         Ok(Loaded { client, files, versions })
     }
 }
 
 fn service_account() -> Vec<PathBuf> {
     ["token", "ca.crt"].map(|file| Path::new(SERVICE_ACCOUNT).join(file)).into()
-}
-
-/// The files that a kubeconfig refers to, for all of its users and clusters.
-fn referenced(kubeconfig: &Kubeconfig) -> Vec<PathBuf> {
-    let users = kubeconfig.auth_infos.iter().filter_map(|user| user.auth_info.as_ref());
-    let of_users = users.flat_map(|user| [&user.client_certificate, &user.client_key, &user.token_file]);
-    let clusters = kubeconfig.clusters.iter().filter_map(|cluster| cluster.cluster.as_ref());
-    let of_clusters = clusters.map(|cluster| &cluster.certificate_authority);
-    of_users.chain(of_clusters).flatten().map(PathBuf::from).collect()
 }
 
 fn versions(files: &[PathBuf]) -> Vec<Version> {

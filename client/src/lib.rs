@@ -1,6 +1,7 @@
-//! Connection to the API server, shared by agent and operator.
+//! Connection to the API server, shared by the programs.
 
 mod credentials;
+pub mod kubeconfig;
 
 use std::time::Duration;
 

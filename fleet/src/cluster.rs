@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use hatrack_api::cluster_node::{Class, HealthState, WornState, condition};
 use hatrack_api::{ClusterNode, SYSTEM_NAMESPACE};
+use hatrack_client::kubeconfig;
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{Node, Pod};
@@ -108,8 +109,15 @@ pub struct Cluster(Client);
 
 impl Cluster {
     pub async fn connect() -> Result<Self> {
-        let config = kube::Config::infer().await.ok().context("no cluster is configured").hint(ACCESS_HINT)?;
-        Ok(Self(Client::try_from(config).context("cannot use the kubeconfig").hint(ACCESS_HINT)?))
+        let config = async { kubeconfig::load(kubeconfig::read_default()?, None).await }.await;
+        let config = config.or_else(|error| kube::Config::incluster().map_err(|_| error));
+        let config = config.context("no cluster is configured").hint(ACCESS_HINT)?;
+        Ok(Self(
+            Client::try_from(config)
+                .map_err(kubeconfig::without_secrets)
+                .context("cannot use the kubeconfig")
+                .hint(ACCESS_HINT)?,
+        ))
     }
 
     pub fn leases(&self) -> Api<Lease> {

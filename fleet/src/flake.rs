@@ -5,13 +5,13 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, anyhow};
 use hatrack_api::cluster_node::Class;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use crate::hint::{WithHint as _, refusal};
-use crate::process::{command, nix, output};
+use crate::process::{Failed, command, nix, output};
 
 /// Leaves out the hosts that are not hatrack's.
 const FACTS: &str = "builtins.mapAttrs (_: host: host.config.hatrack.fleet or null)";
@@ -110,10 +110,24 @@ impl Flake {
         let file = self.folder()?.join("hosts/secrets.yaml");
         let secret = output(command("sops").args(["decrypt", "--extract", &format!("[\"{name}\"]")]).arg(file))
             .await
+            .map_err(without_values)
             .with_context(|| format!("cannot read the secret {name}"))
             .hint(format!("add `{name}: \"PASSWORD\"` with `sops edit hosts/secrets.yaml`"))?;
         Ok(secret.trim_end_matches(['\r', '\n']).to_owned())
     }
+}
+
+/// sops quotes a value that it cannot decrypt, such as a password that was added with another editor.
+fn without_values(error: anyhow::Error) -> anyhow::Error {
+    let Some(Failed { status, message }) = error.downcast_ref() else { return error };
+    // The statuses are those of cmd/sops/codes.
+    anyhow!(match status {
+        Some(1) if message.starts_with("error truncating tree") => "hosts/secrets.yaml does not have it",
+        Some(25 | 51) => "hosts/secrets.yaml was changed without sops: take that change back",
+        Some(100) => "there is no hosts/secrets.yaml",
+        Some(128) => "none of your keys opens hosts/secrets.yaml",
+        _ => "sops has failed: `sops decrypt hosts/secrets.yaml` says why",
+    })
 }
 
 async fn evaluate<T: DeserializeOwned>(arguments: &[&str]) -> Result<T> {

@@ -90,7 +90,7 @@ async fn describe_new(flake: &Flake, options: &Options, interface: Interface) ->
     let names = newcomers::describe(&mut shelf, &folder, &flake.hosts, &asked.unwrap_or_default()).await?;
     shelf.close().await?;
     if !names.is_empty() {
-        if !std::fs::read_to_string(folder.join("flake.nix")).is_ok_and(|text| text.contains("readHosts")) {
+        if !hatrack_service::text::read(&folder.join("flake.nix")).is_ok_and(|text| text.contains("readHosts")) {
             say("In flake.nix, change `hosts = {` to `hosts = hatrack.lib.readHosts ./hosts // {`.");
         }
         say("The machines wait in the installer. Read their files, then install them:");

@@ -6,6 +6,7 @@ use std::{fs, io};
 use anyhow::{Context, Result, anyhow};
 use hatrack_ops::config::Agent;
 use hatrack_ops::values::Name;
+use hatrack_service::file::{self, MAX_SIZE};
 use http_body_util::{BodyExt, Limited};
 use hyper_util::rt::TokioIo;
 use jiff::Timestamp;
@@ -53,10 +54,10 @@ pub async fn wears(agent: &Agent, spiffe_id: &str, hat: &Name) -> Result<bool> {
     page(agent, "/healthz").await?;
     let folder = agent.hats.join(hat.as_str());
     let read = || {
-        for file in fs::read_dir(&folder)? {
-            let path = file?.path();
+        for entry in fs::read_dir(&folder)? {
+            let path = entry?.path();
             if path.extension().is_some_and(|extension| extension == "json") {
-                let Worn { wearer, phase, expires_at } = serde_json::from_slice(&fs::read(path)?)?;
+                let Worn { wearer, phase, expires_at } = serde_json::from_slice(&file::read(&path, MAX_SIZE)?)?;
                 if wearer == spiffe_id && phase == "Active" && expires_at.is_none_or(|end| end > Timestamp::now()) {
                     return Ok(true);
                 }

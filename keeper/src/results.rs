@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Context, Result};
+use hatrack_service::file::{self, MAX_SIZE};
 use serde::{Deserialize, Serialize};
 
 const FILE: &str = "result.json";
@@ -28,6 +29,6 @@ impl CheckResult {
 
     /// `None` if there is none that can be read.
     pub fn read(checks: &Path, mode: &str) -> Option<Self> {
-        serde_json::from_slice(&fs::read(checks.join(mode).join(FILE)).ok()?).ok()
+        serde_json::from_slice(&file::read(&checks.join(mode).join(FILE), MAX_SIZE).ok()?).ok()
     }
 }

@@ -5,6 +5,7 @@ pub mod clock;
 pub mod config;
 mod deprecated;
 pub mod endpoints;
+pub mod file;
 pub mod log;
 mod period;
 pub mod program;

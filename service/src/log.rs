@@ -90,7 +90,8 @@ pub fn chain(error: &dyn Error) -> String {
     let mut next = error.source();
     while let Some(source) = next {
         let sentence = source.to_string();
-        if !text.ends_with(&sentence) {
+        let sentence = sentence.trim_end();
+        if !text.trim_end().ends_with(sentence) {
             _ = write!(text, ": {sentence}");
         }
         next = source.source();

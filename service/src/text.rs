@@ -1,11 +1,9 @@
 //! Text files that people write: UTF-8, or UTF-16 with a byte-order mark, which PowerShell's `>` writes. `kubectl` accepts the same.
 
-use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::path::Path;
 
-/// Limit of a file, in MiB. It is ten times what Kubernetes stores for an object.
-const MAX_MEBIBYTES: u64 = 16;
+use crate::file;
 
 /// An unsupported encoding.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
@@ -30,7 +28,7 @@ pub enum Unreadable {
 /// # Errors
 /// When the file cannot be read. An unsupported encoding is `InvalidData` with an [`Unreadable`] inside.
 pub fn read(path: &Path) -> io::Result<String> {
-    read_at_most(path, MAX_MEBIBYTES)
+    read_at_most(path, file::MAX_SIZE >> 20)
 }
 
 /// The same with another limit. A larger file is refused by its size, and a pipe or device when it has reached the limit.
@@ -38,11 +36,7 @@ pub fn read(path: &Path) -> io::Result<String> {
 /// # Errors
 /// As [`read`]. A file above the limit is `FileTooLarge`.
 pub fn read_at_most(path: &Path, mebibytes: u64) -> io::Result<String> {
-    let too_large = || io::Error::new(io::ErrorKind::FileTooLarge, format!("the file is larger than {mebibytes} MiB"));
-    let (file, limit, mut bytes) = (File::open(path)?, mebibytes.saturating_mul(1 << 20), Vec::new());
-    if file.metadata()?.len() > limit || file.take(limit.saturating_add(1)).read_to_end(&mut bytes)? as u64 > limit {
-        return Err(too_large());
-    }
+    let bytes = file::read(path, mebibytes.saturating_mul(1 << 20))?;
     decode(&bytes).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
 }
 

@@ -1,6 +1,7 @@
 //! Agent, operator and the people who type `hatrack`, together in one cluster, each with the rights that it has as installed and no others.
 //!
 //! * `people`: who asks, wears, vouches, judges and looks is told what happens.
+//! * `files`: damaged and oversized files.
 //! * `society`: AI agents run, remember, signal and propose.
 //! * `faults`: the servers of the control plane die, are away and come back with what they once held. After each fault the object is
 //!   true again, and nothing that a person wrote is lost that the API server still has.
@@ -13,6 +14,7 @@ mod faults {
     mod backup;
     mod servers;
 }
+mod files;
 mod people;
 mod person;
 mod programs;

@@ -3,11 +3,11 @@
 //! One file is replaced atomically, so a key never lacks its certificate. It also works with kubectl:
 //! `kubectl --kubeconfig /var/lib/hatrack/kubeconfig auth whoami`.
 
-use std::fs;
 use std::io;
 use std::path::Path;
 
 use hatrack_api::NODE_USER_PREFIX;
+use hatrack_service::file::{self, MAX_SIZE};
 use jiff::Timestamp;
 use k8s_openapi::ByteString;
 use kube::config::Kubeconfig;
@@ -119,7 +119,7 @@ impl NodeCertificate {
     /// Loads the stored certificate; `None` if there is none.
     pub fn load(folder: &Path) -> Result<Option<Self>, CertificateError> {
         let path = folder.join(NODE_KUBECONFIG);
-        let text = match fs::read(&path) {
+        let text = match file::read(&path, MAX_SIZE) {
             Ok(text) => text,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(CertificateError::file("read", &path)(error)),
@@ -171,7 +171,7 @@ impl IssuedCertificate {
 /// Changes the API server's address in the stored kubeconfig.
 pub fn set_server(folder: &Path, server: &str) -> Result<(), CertificateError> {
     let path = folder.join(NODE_KUBECONFIG);
-    let text = fs::read(&path).map_err(CertificateError::file("read", &path))?;
+    let text = file::read(&path, MAX_SIZE).map_err(CertificateError::file("read", &path))?;
     let damaged = || CertificateError::Damaged(path.display().to_string());
     let mut file: Value = serde_json::from_slice(&text).map_err(|_| damaged())?;
     *file.pointer_mut("/clusters/0/cluster/server").ok_or_else(damaged)? = json!(server);
@@ -253,7 +253,7 @@ mod tests {
             NodeCertificate::load(folder.path()).unwrap(),
             Some(NodeCertificate { cluster: moved, ..NodeCertificate::clone(&issued) })
         );
-        let text = fs::read(folder.path().join(NODE_KUBECONFIG)).unwrap();
+        let text = std::fs::read(folder.path().join(NODE_KUBECONFIG)).unwrap();
         for length in (0..text.len() - 2).step_by(7) {
             assert_eq!(NodeCertificate::parse(&text[..length]), None, "{length} bytes");
         }

@@ -31,8 +31,8 @@ pub enum EnrollError {
         #[source]
         source: Box<toml::de::Error>,
     },
-    #[error("the token file has an invalid value")]
-    Token(#[source] InvalidToken),
+    #[error("the token file has an invalid value: {0}")]
+    Token(String),
     #[error("the token file is for {theirs}, but this machine is configured as {ours}")]
     AnotherMachine { theirs: String, ours: String },
     #[error("this machine has no usable hardware id (SMBIOS UUID, device-tree serial number or permanent MAC address)")]
@@ -54,6 +54,18 @@ pub enum EnrollError {
 }
 
 impl EnrollError {
+    /// Leaves out the value, which may be the token in another line.
+    pub fn token(invalid: &InvalidToken) -> Self {
+        Self::Token(match invalid {
+            InvalidToken::Name(_) => "`name` must be a DNS label".to_owned(),
+            InvalidToken::Server(_) => "`server` must be an address such as `https://10.0.0.1:6443`".to_owned(),
+            InvalidToken::Hash(_) => {
+                "each of `ca-hashes` must be `sha256:` and 64 lower-case hexadecimal digits".to_owned()
+            }
+            InvalidToken::NoHash | InvalidToken::Token => invalid.to_string(),
+        })
+    }
+
     /// What a person can do about it.
     pub fn hint(&self) -> Option<&'static str> {
         match self {

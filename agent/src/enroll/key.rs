@@ -4,6 +4,7 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
+use hatrack_service::file::{self, MAX_SIZE};
 use rcgen::{KeyPair, PublicKeyData};
 
 use super::error::CertificateError;
@@ -20,8 +21,8 @@ impl PendingKey {
     /// request by the key.
     pub fn load_or_create(folder: &Path) -> Result<Self, CertificateError> {
         let path = folder.join(FILE_NAME);
-        let saved = match fs::read_to_string(&path) {
-            Ok(text) => KeyPair::from_pem(&text).ok(),
+        let saved = match file::read(&path, MAX_SIZE) {
+            Ok(text) => KeyPair::from_pem(&String::from_utf8_lossy(&text)).ok(),
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
             Err(error) => return Err(CertificateError::file("read", &path)(error)),
         };

@@ -8,7 +8,6 @@ use std::time::Duration;
 use anyhow::Context;
 use hatrack_discover::host;
 use jiff::Timestamp;
-use kube::config::{KubeConfigOptions, Kubeconfig};
 use nix::unistd::User;
 use tokio::time::{sleep, timeout};
 
@@ -117,8 +116,8 @@ async fn attempt(
 /// machine that only the kubelet should depend on.
 async fn cluster(config: &Config, kubeconfig: &Path) -> Result<Cluster, EnrollError> {
     let unusable = |source| EnrollError::Kubeconfig { path: kubeconfig.to_owned(), source };
-    let parsed = Kubeconfig::read_from(kubeconfig).map_err(|error| unusable(error.into()))?;
-    let access = kube::Config::from_custom_kubeconfig(parsed, &KubeConfigOptions::default()).await;
+    let parsed = hatrack_client::kubeconfig::read(kubeconfig).map_err(|error| unusable(error.into()))?;
+    let access = hatrack_client::kubeconfig::load(parsed, None).await;
     let access = access.map_err(|error| unusable(error.into()))?;
     let ca = access.root_cert.ok_or_else(|| unusable("it names no CA certificate".into()))?;
     let configured = config.enrollment.as_ref().and_then(|enrollment| enrollment.server.clone());

@@ -66,7 +66,7 @@ fn quoted(value: &str) -> String {
 pub fn write(folder: &Path, id: &WearerId, texts: &Texts) -> io::Result<()> {
     for (extension, text) in [("json", &texts.json), ("env", &texts.environment)] {
         let path = id.file(folder, extension);
-        if fs::read(&path).is_ok_and(|known| known == text.as_bytes()) {
+        if hatrack_service::file::read(&path, text.len() as u64).is_ok_and(|known| known == text.as_bytes()) {
             continue;
         }
         if let Some(parent) = path.parent() {

@@ -3,12 +3,12 @@
 //! The file is in the folder of the hats, which must be empty after a reboot. The boot id detects a folder that is not.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use hatrack_api::cluster_node::{HatAssignment, WornState};
+use hatrack_service::file::{self, MAX_SIZE};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::{Deserialize, Serialize};
 
@@ -127,8 +127,8 @@ impl RecordStore {
     /// Loads the records of this boot. An invalid file counts as missing: units that run without a record are stopped.
     pub fn load(folder: &Path, boot: &str) -> Self {
         let path = folder.join(FILE_NAME);
-        let read =
-            fs::read(&path).and_then(|bytes| serde_json::from_slice::<RecordFile>(&bytes).map_err(io::Error::from));
+        let read = file::read(&path, MAX_SIZE)
+            .and_then(|bytes| serde_json::from_slice::<RecordFile>(&bytes).map_err(io::Error::from));
         let records = read
             .inspect_err(|error| {
                 if error.kind() != io::ErrorKind::NotFound {

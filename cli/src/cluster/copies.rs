@@ -19,6 +19,9 @@ use super::kind::Kind;
 use super::snapshot::Snapshot;
 use crate::view::last_known::LastKnown;
 
+/// Limit of one copy, in bytes.
+const MAX_SIZE: u64 = 1 << 30;
+
 /// An older copy counts as absent.
 const MAX_AGE: SignedDuration = SignedDuration::from_hours(7 * 24);
 
@@ -73,7 +76,7 @@ impl Copies {
 
     /// The last list of a kind. Deletes a copy that is damaged or too old, so that nobody counts on it again.
     pub fn recall<K: Kind>(&self, now: Timestamp) -> Option<LastKnown<Vec<K>>> {
-        let text = fs::read(self.file::<K>()?).ok()?;
+        let text = hatrack_service::file::read(&self.file::<K>()?, MAX_SIZE).ok()?;
         let stored = serde_json::from_slice::<Stored<Vec<K>>>(&text).ok().filter(|copy| is_recent(copy.seen_at, now));
         if stored.is_none() {
             self.forget::<K>();

@@ -15,7 +15,7 @@ use k8s_openapi::api::authentication::v1::SelfSubjectReview;
 use k8s_openapi::api::authorization::v1::{ResourceAttributes, SelfSubjectAccessReview, SelfSubjectAccessReviewSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams, Preconditions};
-use kube::config::{KubeConfigOptions, Kubeconfig, KubeconfigError};
+use kube::config::KubeconfigError;
 use kube::runtime::watcher;
 use kube::{Api, Client, Config, ResourceExt};
 use serde::de::DeserializeOwned;
@@ -291,7 +291,7 @@ impl Kubernetes {
         let namespace = config.default_namespace.clone();
         let server = config.cluster_url.to_string().trim_end_matches('/').to_owned();
         let address = Address { server, ca_certificates: config.root_cert.clone().unwrap_or_default() };
-        let unusable = |error: kube::Error| Error::Kubeconfig(error.into());
+        let unusable = |error| Error::Kubeconfig(hatrack_client::kubeconfig::without_secrets(error).into());
         let watch_client = Client::try_from(config.clone()).map_err(unusable)?;
         (config.read_timeout, config.reset_reader_on_write) = (Some(limits.read), true);
         let client = Client::try_from(config).map_err(unusable)?;
@@ -471,16 +471,16 @@ impl Kubernetes {
 /// The configuration, and the name of its context.
 async fn config(context: Option<&str>) -> Result<(Config, String), Error> {
     let unusable = |error: KubeconfigError| Error::Kubeconfig(error.into());
-    match Kubeconfig::read() {
+    match hatrack_client::kubeconfig::read_default() {
         Ok(kubeconfig) => {
             let name = context.map(str::to_owned).or_else(|| kubeconfig.current_context.clone()).unwrap_or_default();
-            let options = KubeConfigOptions { context: context.map(str::to_owned), ..KubeConfigOptions::default() };
-            let config = Config::from_custom_kubeconfig(kubeconfig, &options).await.map_err(unusable)?;
+            let config = hatrack_client::kubeconfig::load(kubeconfig, context).await.map_err(unusable)?;
             Ok((config, name))
         }
         Err(error) if std::env::var_os("KUBECONFIG").is_some() => Err(unusable(error)),
-        Err(_) => {
-            let config = Config::incluster().map_err(|_| Error::NoCluster)?;
+        Err(error) => {
+            let is_absent = matches!(error, KubeconfigError::FindPath) || is_missing_file(&error);
+            let config = Config::incluster().map_err(|_| if is_absent { Error::NoCluster } else { unusable(error) })?;
             let name = config.cluster_url.host().unwrap_or_default().to_owned();
             Ok((config, name))
         }

@@ -119,3 +119,26 @@ async fn wake_on_lan_sends_the_magic_packet_and_cannot_switch_off() {
     desk.fleet("power off --force gpu-1").ends(2, "can only switch it on").await;
     desk.fleet("power off").ends(2, "required arguments were not provided").await;
 }
+
+#[tokio::test]
+async fn no_error_shows_the_password_of_a_bmc() {
+    let desk = crate::desk();
+    desk.declare("gpu-1", &json!({"power": {"by": "ipmi", "address": "127.0.0.1", "user": "admin"}}));
+    // The words of sops for a value that was added in the clear.
+    let error =
+        "Error decrypting tree: Error walking tree: Could not decrypt value: Input string s3cret does not match";
+    for (status, words) in [(25, "was changed without sops"), (1, "`sops decrypt hosts/secrets.yaml` says why")] {
+        desk.stand_in("sops", &format!("echo '{error}' >&2; exit {status}"));
+        let said = desk.fleet("power status gpu-1").ends(1, words).await;
+        assert!(!said.contains("s3cret"), "{said}");
+    }
+}
+
+#[tokio::test]
+async fn no_error_shows_the_token_of_a_kubeconfig() {
+    let desk = crate::desk();
+    desk.declare("gpu-1", &json!({"power": {"by": "ipmi", "address": "127.0.0.1", "user": "admin"}}));
+    desk.write("kubeconfig", "users: [{name: a, user: {token: 's3cret}}]");
+    let said = desk.fleet("power off gpu-1").ends(2, "unexpected value at line").await;
+    assert!(!said.contains("s3cret"), "{said}");
+}

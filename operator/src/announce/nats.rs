@@ -191,13 +191,17 @@ async fn with_timeout<T>(limit: Duration, work: impl Future<Output = T>) -> Resu
 
 async fn connect(config: &config::Nats, timeout: Duration) -> Result<Client, NatsError> {
     let options = match &config.credentials {
-        Some(file) => ConnectOptions::with_credentials_file(file)
-            .await
+        Some(file) => hatrack_service::text::read(file)
+            .and_then(|text| ConnectOptions::with_credentials(&text))
             .map_err(|error| NatsError::Credentials(file.clone(), error))?,
         None => ConnectOptions::new(),
     };
     let options = match &config.certificate_authority {
-        Some(file) => options.add_root_certificates(file.clone()),
+        Some(file) => {
+            hatrack_service::file::check_size(file, hatrack_service::file::MAX_SIZE)
+                .map_err(|error| NatsError::Credentials(file.clone(), error))?;
+            options.add_root_certificates(file.clone())
+        }
         None => options,
     };
     let options = options.name("hatrack-operator").connection_timeout(timeout).request_timeout(Some(timeout));
