@@ -84,6 +84,17 @@ let
   # One word of ExecStart=, in which systemd replaces nothing.
   word = text: lib.replaceStrings [ "%" "$" ] [ "%%" "$$" ] (builtins.toJSON text);
 
+  inherit (config.hatrack.ops) nats;
+  # Loopback is open to personas. firstaid is hatrack's own script.
+  exposesNats =
+    nats.url != null
+    && nats.credentialsFile == null
+    && (
+      config.services.nats.enable or false
+      || builtins.match "[a-z]+://(localhost|127[.][0-9.]+|[[]::1])(:.*)?" nats.url != null
+    )
+    && lib.attrNames personas != [ "firstaid" ];
+
   userOf = name: "persona-${name}";
   each =
     prefix: value:
@@ -215,6 +226,8 @@ in
         }
       ]) personas
     );
+
+    warnings = lib.optional exposesNats "the personas of ${host.name} reach its NATS server on loopback, and can forge lines of journals there: let the server require credentials, and set hatrack.ops.nats.credentialsFile.";
 
     hatrack.ops = {
       enable = true;

@@ -37,7 +37,8 @@ collect() {
 
 rm --force "$RUNTIME_DIRECTORY"/*.txt
 for source in findings ${READS-}; do
-  collect "$source" 2>&1 | tail --bytes=8M | hatrack-keeper redact >"$RUNTIME_DIRECTORY/$source.txt"
+  # The last cut comes after the filter, because it can part a secret from its name.
+  collect "$source" 2>&1 | tail --bytes=16M | hatrack-keeper redact | tail --bytes=8M >"$RUNTIME_DIRECTORY/$source.txt"
 done
 # Its own unit shows a failure.
 systemctl start "hatrack-persona-$1.service" || true

@@ -20,7 +20,9 @@ pub enum KeyError {
     #[error("expected a public key such as `ssh-ed25519 AAAA…`: RSA, ECDSA and `sk-` keys cannot sign orders")]
     Public,
     /// Not a private Ed25519 key.
-    #[error("expected a private key as `ssh-keygen -t ed25519` writes it")]
+    #[error(
+        "expected a private key as `ssh-keygen -t ed25519` writes it: RSA, ECDSA and `sk-` keys cannot sign orders"
+    )]
     Private,
     /// A private key with a passphrase.
     #[error("the key has a passphrase: add it to ssh-agent with `ssh-add`")]
@@ -111,10 +113,14 @@ impl PrivateKey {
         self.pair.sign(message).as_ref().to_vec()
     }
 
-    /// Reads what follows the name of the cipher.
-    fn read(mut file: Reader<'_>) -> Option<Self> {
-        let (_derivation, _options, _count) = (file.string()?, file.string()?, file.number()?);
-        let public = PublicKey::from_blob(file.string()?)?;
+    /// Reads the name of the cipher and the public half, which are never encrypted.
+    fn read_head<'a>(file: &mut Reader<'a>) -> Option<(&'a [u8], PublicKey)> {
+        let (cipher, _derivation, _options, _count) = (file.string()?, file.string()?, file.string()?, file.number()?);
+        Some((cipher, PublicKey::from_blob(file.string()?)?))
+    }
+
+    /// Reads what follows the public half.
+    fn read(mut file: Reader<'_>, public: PublicKey) -> Option<Self> {
         let mut secret = Reader(file.string()?);
         let (_checks, _algorithm, _public) = ((secret.number()?, secret.number()?), secret.string()?, secret.string()?);
         Self::from_seed(secret.string()?.get(..32)?).filter(|key| key.public == public)
@@ -128,8 +134,8 @@ impl FromStr for PrivateKey {
         let body: String = text.lines().map(str::trim).filter(|line| !line.starts_with("-----")).collect();
         let bytes = BASE64_STANDARD.decode(body).map_err(|_| KeyError::Private)?;
         let mut file = Reader(bytes.strip_prefix(b"openssh-key-v1\0").ok_or(KeyError::Private)?);
-        match file.string().ok_or(KeyError::Private)? {
-            b"none" => Self::read(file).ok_or(KeyError::Private),
+        match Self::read_head(&mut file).ok_or(KeyError::Private)? {
+            (b"none", public) => Self::read(file, public).ok_or(KeyError::Private),
             _ => Err(KeyError::Encrypted),
         }
     }

@@ -130,7 +130,29 @@ pub fn verify<T>(token: &str, keys: impl IntoIterator<Item = (PublicKey, T)>) ->
             "sign it again; if that does not help, something changes it on the way",
         ));
     }
-    Ok((owner, header.typ, decode(claims)?))
+    Ok((owner, header.typ, decode::<Payload>(claims)?.into()))
+}
+
+/// The claims of a token of any sender.
+#[derive(Deserialize)]
+struct Payload {
+    #[serde(flatten)]
+    claims: Claims,
+    /// "Not before", which hatrack does not write.
+    nbf: Option<f64>,
+}
+
+/// The times become those in which the token is valid. So an order that a keeper makes of a request begins no earlier either.
+impl From<Payload> for Claims {
+    fn from(Payload { claims, nbf }: Payload) -> Self {
+        #[expect(clippy::cast_possible_truncation, reason = "it saturates")]
+        match nbf.map(|nbf| nbf.ceil() as i64) {
+            Some(nbf) if nbf > claims.iat => {
+                Self { iat: nbf, exp: claims.exp.min(claims.iat.saturating_add(LIFETIME)), ..claims }
+            }
+            _ => claims,
+        }
+    }
 }
 
 fn decode<T: DeserializeOwned>(part: &str) -> Result<T, Refusal> {

@@ -700,6 +700,23 @@ let
       (reporting byId ./report-without-disks.json)
     ];
 
+  # A persona beside a NATS server.
+  besideNats = nats: {
+    class = "worker";
+    module = {
+      services.nats.enable = true;
+      hatrack.personas.otto.command = [ "true" ];
+      hatrack.ops.nats = nats // {
+        url = "nats://10.0.0.2:4222";
+      };
+    };
+  };
+  openNats =
+    expectWarning "an open NATS server" "the personas of subject reach its NATS server" (besideNats { })
+    ++ expectNone "NATS server" (besideNats {
+      credentialsFile = "/run/nats";
+    });
+
   # A machine that reports to only one of several control planes.
   second.control-2 = founder // {
     modules = [ { hatrack.host.address = "10.0.0.3"; } ];
@@ -1017,6 +1034,7 @@ in
     ++ secrets
     ++ tokens
     ++ reports
+    ++ openNats
     ++ reporters
     ++ entries
     ++ disks

@@ -1,40 +1,127 @@
 //! The filter of what personas read.
 
+use std::fmt::Write;
+
+use fastrand::Rng;
 use hatrack_ops::redact::Redactor;
 
-#[test]
-fn each_documented_form_of_a_secret_is_removed() {
-    let redactor = Redactor::new().unwrap();
+/// The examples of the manual, which have an ellipsis for each secret part.
+fn documented_forms() -> Vec<String> {
     let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/personas.md")).unwrap();
     let table = page.split("| secret | examples |").nth(1).unwrap().split("\n\n").next().unwrap();
-    let examples =
-        table.lines().filter_map(|row| row.split('|').nth(2)).flat_map(|cell| cell.split('`').skip(1).step_by(2));
-    assert!(examples.clone().count() > 20);
-    for example in examples {
-        // The page has an ellipsis for the secret part. Some forms have a fixed length.
-        let length = [("…", 64), ("AKIA…", 16), ("SU…", 56), ("abcdef.…", 16)]
-            .iter()
-            .find(|(form, _)| *form == example)
-            .map_or(40, |form| form.1);
-        let line = format!("before\nk3s[1]: {}\nafter", example.replace('…', &"7".repeat(length)));
-        let left = String::from_utf8(redactor.redact(line.as_bytes())).unwrap();
-        assert!(
-            !left.contains('7') && left.starts_with("before\nk3s[1]: ") && left.ends_with("\nafter"),
-            "{example}: {left}"
-        );
+    let cells = table.lines().filter_map(|row| row.split(" | ").nth(1));
+    let examples = cells.flat_map(|cell| cell.split('`').skip(1).step_by(2));
+    let forms: Vec<_> = examples.map(|example| example.replace("\\|", "|").replace('⏎', "\n  ")).collect();
+    assert!(forms.len() > 25);
+    forms
+}
+
+/// A form with random secrets, and these secrets.
+fn filled(form: &str, random: &mut Rng) -> (String, Vec<String>) {
+    const LOWER: &str = "abcdefghijklmnopqrstuvwxyz0123456789";
+    let (length, alphabet) = match form {
+        "…" => (64, if random.bool() { "0123456789abcdef" } else { "0123456789ABCDEF" }),
+        "AKIA…" => (16, "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"),
+        "SU…" => (56, "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"),
+        "abcdef.…" => (16, LOWER),
+        "K10…::server:…" => (32, "0123456789abcdef"),
+        // No other pattern matches these.
+        _ => (24, "ghijklmnopqrtuvwxyzGHJKLMNOPQRTUVWXYZ89"),
+    };
+    let (mut parts, mut secrets) = (form.split('…'), Vec::new());
+    let mut text = parts.next().unwrap().to_owned();
+    for part in parts {
+        let secret: String = (0..length).map(|_| char::from(random.choice(alphabet.bytes()).unwrap())).collect();
+        write!(text, "{secret}{part}").unwrap();
+        secrets.push(secret);
+    }
+    (text, secrets)
+}
+
+/// The text with `escape` in place of everything but letters and digits.
+fn encoded(text: &str, escape: fn(u8) -> String) -> String {
+    text.bytes().map(|byte| if byte.is_ascii_alphanumeric() { char::from(byte).into() } else { escape(byte) }).collect()
+}
+
+fn json(text: &str) -> String {
+    serde_json::to_string(text).unwrap()
+}
+
+/// How logs embed a text.
+const CONTEXTS: [fn(&str) -> String; 17] = [
+    |text| text.lines().map(|line| format!("k3s[1]: {line}")).collect::<Vec<_>>().join("\n"),
+    |text| format!("before '{text}' behind"),
+    |text| format!("map[a:({text})],b"),
+    |text| format!("error=failed:{text}"),
+    |text| format!("level=info msg={}", json(text)),
+    |text| format!("{{\"log\":{}}}", json(&format!("first\n{text}\nlast"))),
+    |text| format!("Error({:?})", format!("a\t{text}\r\n")),
+    |text| format!("{:?}", format!("a\0{text}\0\u{202e}")),
+    |text| json(text).replace('/', "\\/"),
+    |text| format!("args=[\"run\",{},\"now\"]", json(text)),
+    |text| format!("\x1b[1;31m{text}\x1b[0m"),
+    |text| format!("GET /a?b=t%3D{}&c=d", encoded(text, |byte| format!("%{byte:02X}"))),
+    |text| format!("GET /a?b={}", encoded(text, |byte| if byte == b' ' { "+".into() } else { format!("%{byte:02x}") })),
+    |text| format!("\\u003c{}\\u003e", encoded(text, |byte| format!("\\u{byte:04x}"))),
+    |text| format!("unit@a\\x2d{}", encoded(text, |byte| format!("\\x{byte:02x}"))),
+    |text| format!("\\012{}", encoded(text, |byte| format!("\\{byte:03o}"))),
+    |text| format!("größer: „{text}“"),
+];
+
+#[test]
+fn each_documented_form_is_removed_in_each_context() {
+    let seed = std::env::var("HATRACK_SEED").map_or(1, |seed| seed.parse().unwrap());
+    println!("HATRACK_SEED={seed}");
+    let (mut random, redactor) = (Rng::with_seed(seed), Redactor::new().unwrap());
+    for form in documented_forms() {
+        for inner in CONTEXTS {
+            // Alone, and within one and two other contexts.
+            for depth in 0..3 {
+                let (text, secrets) = filled(&form, &mut random);
+                let text = (0..depth).fold(inner(&text), |text, _| random.choice(CONTEXTS).unwrap()(&text));
+                let left = redactor.redact(format!("first line\n{text}\nlast line").as_bytes());
+                let left = String::from_utf8_lossy(&left);
+                let mut pieces = secrets.iter().flat_map(|secret| (8..=secret.len()).map(|end| &secret[end - 8..end]));
+                assert!(!pieces.any(|piece| left.contains(piece)), "{form}:\n{text}\n{left}");
+                assert!(left.starts_with("first line\n") && left.ends_with("\nlast line"), "{form}:\n{text}\n{left}");
+            }
+        }
     }
 }
 
 #[test]
-fn keys_that_are_cut_off_go_and_ordinary_lines_stay() {
+fn only_the_secret_is_removed() {
     let (redactor, line) = (Redactor::new().unwrap(), "Q".repeat(64));
     for (text, expected) in [
-        (format!("a\n-----BEGIN PRIVATE KEY-----\nx[1]: {line}\n"), "a\n[removed]"),
-        (format!("x[1]: {line}\r\nx[1]: QQ==\r\nx[1]: -----END PRIVATE KEY-----\nb"), "[removed]\nb"),
-        (r#"msg="{\"password\":\"a b\"}""#.to_owned(), r#"msg="{\"password\":[removed]}""#),
+        (&*format!("a\n-----BEGIN PRIVATE KEY-----\nx[1]: {line}\n"), "a\n[removed]"),
+        (&format!("x[1]: {line}\r\nx[1]: QQ==\r\nx[1]: -----END PRIVATE KEY-----\nb"), "[removed]\nb"),
+        (r#"msg="{\"password\":\"a b\"}""#, r#"msg="{\"password\":[removed]}""#),
+        (r#"{\\\"password\\\":\\\"a b\\\"}"#, r#"{\\\"password\\\":[removed]}"#),
+        ("no token: password: x y", "no token: [removed] [removed] y"),
+        ("up --auth-key=x --key x -token x now", "up --auth-key=[removed] --key [removed] -token [removed] now"),
+        ("['--token', 'a b', 'now']", "['--token', [removed], 'now']"),
+        ("[\n  \"--token\",\n  \"x\",\n  \"now\"\n]", "[\n  \"--token\",\n  [removed],\n  \"now\"\n]"),
+        ("x[1]: - --token\nx[1]: - x\nx[1]: - now", "x[1]: - --token\nx[1]: - [removed]\nx[1]: - now"),
+        ("k3s --token \\\n  x now", "k3s --token \\\n  [removed] now"),
+        ("k3s\0--token\0x now", "k3s\0--token\0[removed] now"),
+        ("a:\n  secret: >-\n    x\n\n     y\n  b: c", "a:\n  secret: [removed]\n[removed]\n  b: c"),
+        ("x[1]: token: |\nx[1]:   x\nx[1]:   y\nx[1]: b: c", "x[1]: token: [removed]\n[removed]\nx[1]: b: c"),
+        ("\x1b[3mtoken\x1b[0m\x1b[2m=\x1b[0mx y", "\x1b[3mtoken\x1b[0m\x1b[2m=\x1b[0m[removed] y"),
+        ("abcdef.0123456789abcdef,abcdef.0123456789abcdef", "[removed],[removed]"),
     ] {
         assert_eq!(String::from_utf8_lossy(&redactor.redact(text.as_bytes())), expected);
     }
-    let ordinary = b"k3s.service: the token has expired \xff at https://10.0.0.1:6443/readyz, see hat@repair.target\n";
-    assert_eq!(redactor.redact(ordinary), ordinary);
+}
+
+#[test]
+fn ordinary_lines_stay() {
+    let redactor = Redactor::new().unwrap();
+    for line in [
+        &b"k3s.service: the token has expired \xff at https://10.0.0.1:6443/readyz, see hat@repair.target\n"[..],
+        b"GET https://10.0.0.1:6443/units/hat@repair.target https://[fd00::1]:6443/a@b 100% done \\",
+        b"dev-disk-by\\x2did-ata.device: task-of-the-long-persona-name --authorization-mode=Node --key-file /a",
+        b"\x1b[ \\u{ \\u12 \\x %4 \x1b[",
+    ] {
+        assert_eq!(redactor.redact(line).escape_ascii().to_string(), line.escape_ascii().to_string());
+    }
 }

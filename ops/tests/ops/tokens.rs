@@ -78,10 +78,33 @@ fn a_token_that_is_forged_or_changed_is_refused() {
 }
 
 #[test]
+fn a_token_is_not_valid_before_its_nbf() {
+    let mut machine = Machine::new();
+    let mut send = |nbf: fn(i64) -> serde_json::Value| {
+        let claims = machine.claims("restart:k3s");
+        let mut payload = json!(claims);
+        payload["nbf"] = nbf(claims.iat);
+        let input = claims.signing_input(Kind::Order, &ADA.public());
+        let input = format!("{}.{}", input.split('.').next().unwrap(), BASE64.encode(payload.to_string()));
+        let ((), kind, claims) = verify(&assemble(&input, &ADA.sign(input.as_bytes())), [(ADA.public(), ())])?;
+        // As a keeper passes a request on.
+        machine.send(kind, &ADA, &claims)
+    };
+    refused(send(|now| json!(now + 61)), Reason::OutOfTime, "not valid at", "ask again");
+    refused(send(|_| json!(1e300)), Reason::OutOfTime, "not valid at", "ask again");
+    refused(send(|_| json!("tomorrow")), Reason::Malformed, "invalid type", "docs/orders.md");
+    assert_eq!(send(|now| json!(now + 60)), Ok(None));
+}
+
+#[test]
 fn keys_of_other_types_are_refused() {
     if !hatrack_fixtures::has(&["ssh-keygen"]) {
         return;
     }
+    let locked =
+        |kind| String::from_utf8(bash(&format!("ssh-keygen -q -t {kind} -a 1 -N words -f key; cat key"))).unwrap();
+    assert_eq!(locked("rsa -b 1024").parse::<PrivateKey>().unwrap_err(), KeyError::Private);
+    assert_eq!(locked("ed25519").parse::<PrivateKey>().unwrap_err(), KeyError::Encrypted);
     let of = |file| String::from_utf8(bash(&format!("ssh-keygen -q -t ecdsa -N '' -f key; cat {file}"))).unwrap();
     assert_eq!(of("key").parse::<PrivateKey>().unwrap_err(), KeyError::Private);
     assert_eq!(of("key.pub").parse::<PublicKey>(), Err(KeyError::Public));
