@@ -37,6 +37,10 @@ pub struct OpTarget {
     /// Reach that machine by ssh to this destination, such as root@10.0.0.1
     #[arg(long, global = true, value_name = "DESTINATION")]
     pub ssh: Option<String>,
+
+    /// Refuse a machine of another workspace [default: the workspace of this machine, if it has one]
+    #[arg(long, global = true, value_name = "NAME")]
+    pub workspace: Option<Name>,
 }
 
 #[derive(Debug, Subcommand)]
@@ -110,7 +114,10 @@ pub struct SignOp {
     /// Id of the request, or its beginning
     pub id: Name,
 
-    /// Do not ask for confirmation
+    /// Sign only if this is the scope of the request
+    pub scope: Option<Scope>,
+
+    /// Do not ask for confirmation; by NATS this needs SCOPE
     #[arg(short, long)]
     pub yes: bool,
 

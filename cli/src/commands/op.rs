@@ -39,7 +39,8 @@ async fn relay(printer: &Printer) -> Result<Exit> {
 }
 
 /// The options that name the machine, with a leading space, for hints.
-fn on(OpTarget { on, ssh }: &OpTarget) -> String {
+fn on(OpTarget { on, ssh, workspace }: &OpTarget) -> String {
     let ssh = ssh.iter().map(|destination| format!(" --ssh {}", crate::hints::quoted(destination.as_ref())));
-    on.iter().map(|machine| format!(" --on {machine}")).chain(ssh).collect()
+    let workspace = workspace.iter().map(|workspace| format!(" --workspace {workspace}"));
+    on.iter().map(|machine| format!(" --on {machine}")).chain(ssh).chain(workspace).collect()
 }

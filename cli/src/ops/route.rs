@@ -20,6 +20,8 @@ use crate::errors::CommandError;
 
 pub struct Route {
     machine: Name,
+    /// `None` if neither an option nor this machine's configuration names it.
+    workspace: Option<Name>,
     way: Way,
 }
 
@@ -33,16 +35,20 @@ enum Way {
 
 impl Route {
     pub fn local(config: Config) -> Self {
-        Self { machine: config.machine.clone(), way: Way::Local(Box::new(config)) }
+        let (machine, workspace) = (config.machine.clone(), Some(config.workspace.clone()));
+        Self { machine, workspace, way: Way::Local(Box::new(config)) }
     }
 
     pub async fn open(target: &OpTarget) -> Result<Self> {
         clock::must_be_real("a machine that takes orders")?;
         let (Some(destination), Some(machine)) = (ssh::destination(target)?, target.on.clone()) else {
-            return Ok(Self::local(super::config()?.ok_or_else(super::takes_no_orders)?));
+            let local = Self::local(super::config()?.ok_or_else(super::takes_no_orders)?);
+            return Ok(Self { workspace: target.workspace.clone().or(local.workspace), ..local });
         };
-        let config = if target.ssh.is_some() { None } else { super::config()? };
-        let way = match config {
+        // `--ssh` is the way out of a broken configuration.
+        let config = if target.ssh.is_some() { super::config().unwrap_or_default() } else { super::config()? };
+        let workspace = target.workspace.clone().or_else(|| config.as_ref().map(|config| config.workspace.clone()));
+        let way = match config.filter(|config| target.ssh.is_none() && Some(&config.workspace) == workspace.as_ref()) {
             Some(config) if config.machine == machine => return Ok(Self::local(config)),
             Some(ref config @ Config { keeper: Some(ref keeper), .. }) if is_persona(config) => {
                 Way::Keeper(keeper.socket.clone())
@@ -52,7 +58,17 @@ impl Route {
             }
             _ => Way::Ssh(Box::new(Relay::new(destination))),
         };
-        Ok(Self { machine, way })
+        Ok(Self { machine, workspace, way })
+    }
+
+    /// Whether a server between this machine and the other can change the answers.
+    pub fn is_by_nats(&self) -> bool {
+        matches!(self.way, Way::Keeper(_) | Way::Nats(_))
+    }
+
+    /// Whether [`Self::status`] checks the workspace.
+    pub fn knows_workspace(&self) -> bool {
+        self.workspace.is_some()
     }
 
     /// After an error it is not known whether the call has arrived.
@@ -86,6 +102,12 @@ impl Route {
         if status.machine != self.machine {
             let message = format!("the machine that answers is {}, not {}", status.machine, self.machine);
             return Err(CommandError::failed(message).with_hint("correct `--on` or `--ssh`").into());
+        }
+        if let Some(workspace) = self.workspace.as_ref().filter(|workspace| **workspace != status.workspace) {
+            let message =
+                format!("the {} that answers is in the workspace {}, not {workspace}", self.machine, status.workspace);
+            let hint = "correct `--on` or `--ssh`; for a machine of another workspace, add `--workspace NAME`";
+            return Err(CommandError::failed(message).with_hint(hint).into());
         }
         Ok(status)
     }

@@ -12,18 +12,19 @@ use crate::args::OpTarget;
 use crate::errors::CommandError;
 
 /// Where ssh would go; `None` if no machine is named.
-pub fn destination(OpTarget { on, ssh }: &OpTarget) -> Result<Option<String>, CommandError> {
+pub fn destination(OpTarget { on, ssh, .. }: &OpTarget) -> Result<Option<String>, CommandError> {
     if on.is_none() && ssh.is_some() {
         return Err(CommandError::failed("`--ssh` needs the name of the machine").with_hint("add `--on MACHINE`"));
     }
     Ok(ssh.clone().or_else(|| on.as_ref().map(|machine| format!("root@{machine}"))))
 }
 
-/// `hatrack op VERB` on another machine.
+/// `hatrack op VERB` on another machine. ssh-agent is never forwarded: root of that machine could sign orders with it.
 pub fn command(destination: &str, verb: &'static str) -> Command {
     let mut ssh = Command::new("ssh");
     ssh.args([
         "-T",
+        "-a",
         "-o",
         "ConnectTimeout=20",
         "-o",

@@ -2,7 +2,7 @@
 
 use hatrack_ops::line::{Decision, Entry, Event, Outcome};
 use hatrack_ops::protocol::{Held, Progress, Status};
-use hatrack_ops::values::{Id, Words, list};
+use hatrack_ops::values::{Id, Scope, Words, list};
 use hatrack_service::untrusted::{clean, quote};
 
 use super::age;
@@ -19,12 +19,13 @@ fn text(words: Option<&Words>) -> &str {
     words.map_or("", Words::as_str)
 }
 
-/// One line. `on` has the options that name the machine.
-pub fn progress(id: &Id, progress: &Progress, on: &str) -> String {
+/// One line. `scope` is for the command that signs, and `on` has the options that name the machine.
+pub fn progress(id: &Id, progress: &Progress, scope: Option<&Scope>, on: &str) -> String {
     clean(&match progress {
         Progress::Held(held) => {
+            let scope = scope.map(|scope| format!(" {scope}")).unwrap_or_default();
             format!(
-                "Held for a person ({}), who signs it by: hatrack op sign {}{on}",
+                "Held for a person ({}), who signs it by: hatrack op sign {}{scope}{on}",
                 text(held.note.as_ref()),
                 short(id)
             )

@@ -1,5 +1,8 @@
 //! Persons with ssh and ssh-agent, who follow the playbooks.
 
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use hatrack_ops::ssh_wire::string;
 use hatrack_site::{Desk, playbook};
 
 use crate::site;
@@ -79,4 +82,95 @@ async fn a_stop_by_ssh_has_the_operation_undone_even_if_it_cannot_be_stored() {
     site.configure(&format!("apply.stop-file = '{}'", site.path("stopped").display()));
     desk.says("hatrack op stop --on control-1", 0, "also after a reboot").await;
     site.says("otto op ask restart:a --why x", 1, "hint: root allows them again").await;
+}
+
+#[tokio::test]
+async fn no_order_is_signed_for_a_machine_of_another_workspace() {
+    let site = site("gpu-1").await;
+    let (_apply, _keeper, desk) = (site.start("apply").await, site.start("keep").await, Desk::of(&site).await);
+    let ask = "hatrack op ask restart:a --why x --on gpu-1 --key ../ada";
+    let configured = desk.with("HATRACK_OPS_CONFIG", "ops.toml");
+    desk.ok("printf 'workspace = \"lab\"\\nmachine = \"desk\"' >ops.toml").await;
+    for (shell, options) in [(&*desk, "--workspace lab"), (&configured, ""), (&configured, "--ssh root@gpu-1")] {
+        shell.says(&format!("{ask} {options}"), 2, "is in the workspace home, not lab").await;
+    }
+    desk.says("hatrack op stop --on gpu-1 --workspace lab", 2, "is in the workspace home, not lab").await;
+    site.says("hatrack op ask restart:a --why x --workspace lab", 2, "is in the workspace home, not lab").await;
+    assert!(site.starts().is_empty() && !site.path("stopped").exists());
+
+    configured.says(&format!("{ask} --workspace home"), 0, "ordered by ada").await;
+    desk.says(ask, 0, "gpu-1 says that it is in the workspace home").await;
+    // ssh has checked who answers, so the scope may be left out.
+    let id = site.says("otto op ask restart:b --why x -o name", 1, "").await;
+    desk.says(&format!("hatrack op sign {id} restart:c --yes --on gpu-1 --key ../ada"), 1, "not for restart:c").await;
+    desk.says(&format!("hatrack op sign {id} --yes --on gpu-1 --key ../ada"), 0, "restart:b on gpu-1 in home").await;
+    assert_eq!(site.starts(), ["a", "a", "b"]);
+}
+
+#[tokio::test]
+async fn ssh_agent_is_not_forwarded_to_the_machine() {
+    let site = site("control-1").await;
+    let (_apply, desk) = (site.start("apply").await, Desk::of(&site).await);
+    desk.ok("echo ForwardAgent yes >>ssh_config; ssh-add ../ada").await;
+    desk.ok("sed -i \"s|^ForceCommand|& ssh-add -l >$HOME/seen 2>\\&1;|\" sshd_config").await;
+    desk.says("ssh root@control-1 true; cat seen", 0, "ED25519").await;
+    desk.says("hatrack op ask restart:a --why x --on control-1", 0, "ordered by ada").await;
+    desk.says("cat seen", 0, "Could not open a connection").await;
+}
+
+/// The file of `ssh-keygen -t ed25519-sk`, whose secret would be in the authenticator (`PROTOCOL.u2f` of OpenSSH).
+fn security_key() -> String {
+    let public = [string(b"sk-ssh-ed25519@openssh.com"), string(&[7; 32]), string(b"ssh:")].concat();
+    let mut private = [vec![0; 8], public.clone(), vec![1], string(b"handle"), string(b""), string(b"token")].concat();
+    private.extend((1..8).take(private.len().next_multiple_of(8) - private.len()));
+    let head = [b"openssh-key-v1\0".to_vec(), string(b"none"), string(b"none"), string(b""), vec![0, 0, 0, 1]].concat();
+    let body = BASE64_STANDARD.encode([head, string(&public), string(&private)].concat());
+    format!("-----BEGIN OPENSSH PRIVATE KEY-----\n{body}\n-----END OPENSSH PRIVATE KEY-----\n")
+}
+
+#[tokio::test]
+async fn keys_of_other_types_sign_nothing_and_are_not_in_the_way() {
+    let site = site("control-1").await;
+    let (_apply, desk) = (site.start("apply").await, Desk::of(&site).await);
+    std::fs::write(site.path("desk/sk"), security_key()).unwrap();
+    desk.ok("chmod 600 sk; ssh-keygen -y -f sk >sk.pub; ssh-keygen -q -t rsa -b 1024 -N passphrase -f rsa").await;
+    desk.says("ssh-add sk ../ada; ssh-add -l", 0, "ED25519-SK").await;
+    let ask = "hatrack op ask restart:a --why x --on control-1";
+    desk.says(ask, 0, "ordered by ada").await;
+    for key in ["sk", "rsa"] {
+        desk.says(&format!("{ask} --key {key}"), 2, "RSA, ECDSA and `sk-` keys cannot sign orders").await;
+        site.configure(&format!(
+            "signers.bob = {{ key = '{}', scopes = [] }}",
+            site.public_key(&format!("desk/{key}"))
+        ));
+        site.says("hatrack-keeper check policy", 2, "RSA, ECDSA and `sk-` keys cannot sign orders").await;
+        site.configure(&format!("signers.bob.key = '{}'", site.public_key("desk/host")));
+    }
+    assert_eq!(site.starts(), ["a"]);
+}
+
+#[tokio::test]
+async fn a_stop_ends_the_units_and_voids_the_orders_from_before_it() {
+    let site = site("control-1").await;
+    let (_apply, desk) = (site.start("apply").await, Desk::of(&site).await);
+    let units = ["hatrack-keeper.service", "hatrack-persona-otto.service", "hatrack-wake-otto.service"];
+    for unit in units.into_iter().chain(["hatrack-apply.service"]) {
+        site.manager.unit(unit, "[Service]\nExecStart=/bin/sleep infinity\n");
+        site.manager.run(&["start", unit]);
+    }
+    let state = site.ok("hatrack op status -o json | jq -r .stateVersion").await;
+    desk.says("hatrack op stop --on control-1", 0, "are stopped on control-1").await;
+    for unit in units {
+        assert_eq!(site.manager.property(unit, "ActiveState"), "inactive");
+    }
+    site.manager.run(&["start", "hatrack-op-restart@by-hand.service"]);
+    site.says("hatrack op ask restart:a --why x --as-root", 1, "operations are stopped").await;
+    site.says("otto op go", 1, "only root").await;
+
+    desk.says("hatrack op go --on control-1", 0, "operations are allowed").await;
+    assert_eq!(site.manager.property("hatrack-keeper.service", "ActiveState"), "active");
+    site.says(&format!("hatrack op ask restart:a --why x --key ada --state {state}"), 1, "stopped and allowed again")
+        .await;
+    site.ok("hatrack op ask restart:b --why x --key ada").await;
+    assert_eq!(site.starts(), ["b"]);
 }

@@ -21,6 +21,7 @@ pub async fn ask(target: &OpTarget, options: &AskOp, printer: &Printer) -> Resul
     let mut route = Route::open(target).await?;
     let status = route.status().await?;
     let sender = Sender::find(&options.order.signing, &status, &options.scope, printer).await?;
+    show_workspace(&route, &status, printer);
     let id = uuid::Uuid::new_v4().simple().to_string().parse()?;
     let mut claims = claims(&status, &id, &options.scope, &options.why);
     if let Some(state) = &options.state {
@@ -39,6 +40,7 @@ pub async fn sign(target: &OpTarget, options: &SignOp, printer: &Printer) -> Res
     let mut route = Route::open(target).await?;
     let status = route.status().await?;
     let held = find(&status, &options.id, target)?;
+    check_scope(&route, target, options, held)?;
     let sender = Sender::find(&options.order.signing, &status, &held.scope, printer).await?;
     let since = route.journal(held.line..status.lines).await?;
     printer.message(ops::to_sign(&status, held, &since, printer.width).trim_end());
@@ -57,6 +59,7 @@ pub async fn refuse(target: &OpTarget, options: &RefuseOp, printer: &Printer) ->
     let status = route.status().await?;
     let held = find(&status, &options.id, target)?;
     let sender = Sender::find(&options.signing, &status, &held.scope, printer).await?;
+    show_workspace(&route, &status, printer);
     let call = sender.decide(Kind::Dismissal, Claims { note: options.why.clone(), ..of_held(&status, held) }).await?;
     let progress = match route.call(&call).await? {
         Reply::Refused(refusal) => return Err(outcome::error(&refusal).into()),
@@ -71,6 +74,37 @@ pub async fn refuse(target: &OpTarget, options: &RefuseOp, printer: &Printer) ->
     }
     printer.ok(&format!("refused {} on {}", held.scope, status.machine));
     Ok(Exit::Success)
+}
+
+/// A person signs a scope that they have typed or confirmed. The status is not signed, and the NATS server can change it.
+fn check_scope(route: &Route, target: &OpTarget, options: &SignOp, held: &Held) -> Result<(), CommandError> {
+    let id = &options.id;
+    match &options.scope {
+        Some(scope) if *scope != held.scope => Err(CommandError::refused(
+            format!("the request {id} is for {}, not for {scope}: nothing was signed", held.scope),
+            format!(
+                "see `hatrack op held{}`; if the machine itself shows another scope, distrust the way to it",
+                on(target)
+            ),
+        )),
+        None if options.yes && route.is_by_nats() => Err(CommandError::failed(
+            "by NATS, `--yes` needs the scope of the request: nothing was signed",
+        )
+        .with_hint(format!(
+            "run `hatrack op sign {id} SCOPE --yes{}` with the scope that you expect, or leave out `--yes`",
+            on(target)
+        ))),
+        _ => Ok(()),
+    }
+}
+
+/// The workspace is part of what is signed, so it is shown if nothing says which one is meant.
+fn show_workspace(route: &Route, status: &Status, printer: &Printer) {
+    if !route.knows_workspace() {
+        let Status { machine, workspace, .. } = status;
+        printer
+            .note(&format!("{machine} says that it is in the workspace {workspace}; `--workspace NAME` checks that"));
+    }
 }
 
 fn claims(status: &Status, id: &Id, scope: &Scope, why: &Words) -> Claims {

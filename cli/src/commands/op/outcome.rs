@@ -79,8 +79,10 @@ pub fn report(
     let is_printed = printer.structured(format, &document)?;
     let progress = answer.as_ref().map_err(error)?;
     if !is_printed {
+        let scope = target.on.as_ref().map(|_| &claims.scope);
         printer.data(
-            &(if format == Format::Name { id.to_string() } else { ops::progress(id, progress, &on(target)) } + "\n"),
+            &(if format == Format::Name { id.to_string() } else { ops::progress(id, progress, scope, &on(target)) }
+                + "\n"),
         )?;
     }
     Ok(match progress {

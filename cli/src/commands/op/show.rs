@@ -24,7 +24,7 @@ pub async fn status(target: &OpTarget, output: &OutputOptions, printer: &Printer
 
 pub async fn held(target: &OpTarget, output: &OutputOptions, printer: &Printer) -> Result<Exit> {
     let held = match target {
-        OpTarget { on: None, ssh: None } => held_here().await?.ok_or_else(takes_no_orders)?,
+        OpTarget { on: None, ssh: None, workspace: None } => held_here().await?.ok_or_else(takes_no_orders)?,
         _ => Route::open(target).await?.status().await?.held,
     };
     let text = match output.output {

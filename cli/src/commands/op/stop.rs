@@ -40,10 +40,12 @@ pub async fn stop(target: &OpTarget, printer: &Printer) -> Result<Exit> {
             .into());
     }
     systemctl("stop", &UNITS).await.context("nothing starts any more, but what runs was not stopped")?;
+    // By ssh, nothing else shows which machine was reached.
+    let on = config.as_ref().map(|config| format!(" on {}", config.machine)).unwrap_or_default();
     if let Some(config) = config {
         record(config).await;
     }
-    printer.ok("operations, personas and keeper are stopped, also after a reboot, until `hatrack op go`");
+    printer.ok(&format!("operations, personas and keeper are stopped{on}, also after a reboot, until `hatrack op go`"));
     Ok(Exit::Success)
 }
 
@@ -55,7 +57,9 @@ pub async fn go(target: &OpTarget, printer: &Printer) -> Result<Exit> {
     require_root()?;
     // First, so that it has seen the stop: orders from before it are then void.
     systemctl("start", &["hatrack-apply.service"]).await?;
-    record(config.clone()).await;
+    if !record(config.clone()).await {
+        printer.note("hatrack-apply does not answer: orders from before the stop may stay valid for their 10 minutes");
+    }
     let file = &config.apply.stop_file;
     match fs::remove_file(file).and_then(|()| sync_folder(file)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
@@ -69,10 +73,16 @@ pub async fn go(target: &OpTarget, printer: &Printer) -> Result<Exit> {
 
 /// Runs the command on another machine, if one is named. Always by ssh, because it is root's.
 async fn elsewhere(target: &OpTarget, verb: &'static str) -> Result<Option<Exit>> {
-    let Some(destination) = ssh::destination(target)? else { return Ok(None) };
-    if target.ssh.is_none() && ops::config().ok().flatten().map(|config| config.machine) == target.on {
-        return Ok(None);
+    let config = ops::config().ok().flatten();
+    let config = config.filter(|config| target.workspace.as_ref().is_none_or(|named| *named == config.workspace));
+    let is_here = target.ssh.is_none() && config.map(|config| config.machine) == target.on;
+    let destination = ssh::destination(target)?.filter(|_| !is_here);
+    // Only on request, because it needs hatrack-apply.
+    if target.workspace.is_some() {
+        let by_ssh = OpTarget { on: target.on.clone(), ssh: destination.clone(), workspace: target.workspace.clone() };
+        Route::open(&by_ssh).await?.status().await?;
     }
+    let Some(destination) = destination else { return Ok(None) };
     let status = ssh::command(&destination, verb).status().await.context("failed to start ssh")?;
     Ok(Some(match status.code() {
         Some(0) => Exit::Success,
@@ -96,7 +106,7 @@ async fn systemctl(verb: &str, units: &[&str]) -> Result<()> {
     Ok(())
 }
 
-/// Any question makes hatrack-apply look at the file. If it does not answer, it looks when it runs again.
-async fn record(config: Config) {
-    _ = tokio::time::timeout(Duration::from_secs(5), Route::local(config).status()).await;
+/// Any question makes hatrack-apply look at the file. If it does not answer, it looks when it runs again. Returns whether it has answered.
+async fn record(config: Config) -> bool {
+    tokio::time::timeout(Duration::from_secs(5), Route::local(config).status()).await.is_ok_and(|status| status.is_ok())
 }
