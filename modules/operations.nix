@@ -41,9 +41,9 @@ let
   };
 
   serves = k3s.enable && k3s.role == "server";
-  otherServers = lib.filter (
-    peer: peer.class == "control-plane" && peer.name != host.name && peer.address != null
-  ) (lib.attrValues cluster.hosts);
+  otherServers = lib.filter (peer: peer.class == "control-plane" && peer.name != host.name) (
+    lib.attrValues cluster.hosts
+  );
   url =
     { address, ... }: "https://${if lib.hasInfix ":" address then "[${address}]" else address}:6443";
 
@@ -60,7 +60,11 @@ let
       };
       reboots = true;
       disruptive = true;
-      environment = lib.optionalAttrs serves { OTHER_SERVERS = toString (map url otherServers); };
+      environment = lib.optionalAttrs serves {
+        NODE = host.name;
+        OTHER_SERVERS = toString (map url (lib.filter (peer: peer.address != null) otherServers));
+        SERVERS = toString (lib.length otherServers + 1);
+      };
     };
     rollback = {
       arguments = [ "*" ];

@@ -7,6 +7,11 @@ unit=$1
 property() { systemctl show --value --property="$1" -- "$unit"; }
 
 [ "$(property LoadState)" = loaded ] || skip "systemd has no unit $unit: correct hatrack.ops.operations.restart.arguments"
+# systemd has several names for a unit, and a rule of the keeper that holds one of them must hold them all.
+id=$(property Id)
+if [ "$unit" != "$id" ] && { [[ " $ARGUMENTS " != *" $unit "* ]] || is_allowed "$id"; }; then
+  skip "$unit is another name of $id: ask for restart:$id"
+fi
 [ -z "$(property Job)" ] || skip "$unit is starting or stopping: wait for that"
 # k3s is stopped by hand to restore etcd, for example.
 [ "$(property ActiveState)" != inactive ] || skip "$unit was stopped on purpose: root starts it with systemctl"
@@ -17,4 +22,4 @@ run=$(property InvocationID)
 sleep "$STEADY"
 [ "$(property ActiveState) $(property InvocationID)" = "active $run" ] ||
   fail "$unit did not stay active for $STEADY s: see journalctl -u $unit"
-[ "$unit" != "${API_UNIT-}" ] || within 300 api_is_ready || fail "the API server is not ready after 5 minutes: see journalctl -u $unit"
+[ "$id" != "${API_UNIT-}" ] || within 300 api_is_ready || fail "the API server is not ready after 5 minutes: see journalctl -u $unit"

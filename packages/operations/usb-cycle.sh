@@ -2,14 +2,21 @@
 # usb-cycle:SLOT, as `hatrack phones` shows it: 0000:00:14.0/1.2. The port is found even if its device has gone.
 # Kernel documentation: ABI/testing/sysfs-bus-usb, `disable` (Linux 6.0).
 slot=$1
-[[ $slot =~ ^([^/]+)/(([0-9.]+)\.)?([0-9]+)$ ]] || skip "$slot is no slot: see hatrack phones"
+[[ $slot =~ ^([^/]+)/(([1-9][0-9.]*)\.)?([0-9]+)$ ]] || skip "$slot is no slot: see hatrack phones"
 controller=${BASH_REMATCH[1]} hubs=${BASH_REMATCH[3]} number=${BASH_REMATCH[4]}
+
+# The one name of a root hub's controller, as in discover/src/usb/place.rs. With a second name, a port would get past the keeper's rules.
+controller_of() {
+  local above lasting='.*/([[:xdigit:]]{4,}(:[[:xdigit:]]{2}:[[:xdigit:]]{2}\.[[:xdigit:]]|\.[^/]*))/'
+  above=$(dirname "$(readlink --canonicalize "$1")")
+  if [[ ${above##*/} = xhci-hcd.* && $above =~ $lasting ]]; then echo "${BASH_REMATCH[1]}"; else echo "${above##*/}"; fi
+}
 
 # A slot counts the ports of USB 2, whose bus has the lower number.
 port=
 while read -r root; do
-  [[ $(readlink --canonicalize "$root") =~ /"$controller"(/|/(.*/)?xhci-hcd\.[^/]*/)usb([0-9]+)$ ]] || continue
-  for found in "/sys/bus/usb/devices/${BASH_REMATCH[3]}-${hubs:-0}":*/*-port"$number"; do
+  [ "$(controller_of "$root")" = "$controller" ] || continue
+  for found in "/sys/bus/usb/devices/${root##*/usb}-${hubs:-0}":*/*-port"$number"; do
     [ ! -d "$found" ] || port=${port:-$found}
   done
 done < <(printf '%s\n' /sys/bus/usb/devices/usb* | sort --version-sort)

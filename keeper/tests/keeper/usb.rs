@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-/// A hub at port 1, with a phone at its port 2, at SuperSpeed. The buses are 9 and 10.
+/// A hub at port 1, with a phone at its port 2, at SuperSpeed. The buses are 9 and 10. Bus 11 is that of a board, with a phone at port 1.
 const SYSFS: &str = "mount -t tmpfs none /sys
     mkdir -p /sys/bus/usb/devices /sys/devices/0000:00:14.0 && cd /sys/devices/0000:00:14.0
     for bus in 9 10; do
@@ -12,7 +12,9 @@ const SYSFS: &str = "mount -t tmpfs none /sys
         echo 09 >$hub/bDeviceClass; ln -s $hub $root/$bus-0:1.0/usb$bus-port1/device
     done
     port=$hub/10-1:1.0/10-1-port2
-    ln -s $port usb9/9-1/9-1:1.0/9-1-port2/peer; mkdir $port/device; echo 00 >$port/device/bDeviceClass";
+    ln -s $port usb9/9-1/9-1:1.0/9-1-port2/peer; mkdir $port/device; echo 00 >$port/device/bDeviceClass
+    root=/sys/devices/fe200000.usb/xhci-hcd.0.auto/usb11; port=$root/11-0:1.0/usb11-port1
+    mkdir -p $port/device; : >$port/disable; echo 00 >$port/device/bDeviceClass; ln -s $root $root/11-0:1.0 /sys/bus/usb/devices";
 
 #[test]
 fn both_halves_of_a_socket_are_switched_and_no_hub() {
@@ -20,13 +22,16 @@ fn both_halves_of_a_socket_are_switched_and_no_hub() {
         ("0000:00:14.0/1.2", "status 0\n10-1-port2\n9-1-port2\n"),
         ("0000:00:14.0/1", "holds a hub: name the port of one device\nstatus 75\n"),
         ("0000:00:14.1/1.2", "there is no port 0000:00:14.1/1.2: see hatrack phones\nstatus 75\n"),
+        ("0000:00:14.0/0.1", "is no slot: see hatrack phones\nstatus 75\n"),
+        ("fe200000.usb/1", "status 0\nusb11-port1\n"),
+        ("xhci-hcd.0.auto/1", "there is no port xhci-hcd.0.auto/1: see hatrack phones\nstatus 75\n"),
         ("phone", "is no slot: see hatrack phones\nstatus 75\n"),
         ("../1", "takes only: *\nstatus 75\n"),
     ] {
         let script = format!(
             "{SYSFS}; set +e; systemd-notify() {{ :; }}; export -f systemd-notify
              ARGUMENTS='*' \"$0/operation.sh\" \"$0/operations/usb-cycle.sh\" {slot} 2>&1; echo status $?
-             grep -rlx 0 --include disable | cut -d / -f 4 | sort"
+             grep -rlx 0 --include disable /sys/devices | grep -o '[^/]*-port[0-9]' | sort"
         );
         let packages = concat!(env!("CARGO_MANIFEST_DIR"), "/../packages");
         let output = Command::new("unshare").args(["--mount", "bash", "-ec", &script, packages]).output().unwrap();
