@@ -128,15 +128,35 @@ fn retention_decides_about_the_claim(lab: &Lab) {
         admin.create("Memory", name, json!({"owner": "faulty", "size": "1Gi", "retention": retention}));
         admin.sees(&format!("memory {name}"), ".status.phase", "Owned");
     }
+    for name in ["spared", "dropped"] {
+        admin.create("Memory", name, json!({"owner": "faulty", "size": "1Gi", "retention": "Delete"}));
+        admin.sees(&format!("memory {name}"), ".status.phase", "Owned");
+    }
+    admin.merge("memory spared", json!({"spec": {"retention": "Compost", "compostDays": 1}}));
+    admin.sees("memory spared", ".status", r#"{"observedGeneration":2,"phase":"Owned"}"#);
+    let spared = admin.get("pvc spared");
+    assert!(spared["metadata"]["ownerReferences"].is_null());
+    admin.does("kubectl delete memory spared dropped");
+    admin.until("kubectl get pvc dropped", "NotFound");
+    admin.create("Memory", "spared", json!({"owner": "faulty", "size": "1Gi", "retention": "Compost"}));
+    admin.sees("memory spared", ".status", r#"{"observedGeneration":1,"phase":"Owned"}"#);
+    assert_eq!(admin.get("pvc spared")["metadata"]["uid"], spared["metadata"]["uid"]);
+
     admin.does("kubectl label pvc foreign app.kubernetes.io/managed-by-");
     admin.sees("memory foreign", ".status.problem", "hatrack has not created");
     admin.does("kubectl delete agent faulty");
     admin.sees("memory kept lost foreign", ".items[*].status.phase", "Retained Forgotten Forgotten");
     admin.does("kubectl delete memory kept");
     admin.until("kubectl get pvc lost", "NotFound");
-    for claim in ["pvc kept", "pvc foreign"] {
+    admin.sees("memory spared", ".status.phase", "Composting");
+    for claim in ["pvc kept", "pvc foreign", "pvc spared"] {
         assert!(admin.get(claim)["metadata"]["deletionTimestamp"].is_null());
     }
+    let controller = "--as system:serviceaccount:society-system:hatrack-workloads";
+    let long_ago = json!({"status": {"compostingSince": "2020-01-01T00:00:00Z"}});
+    admin.merge(&format!("memory spared --subresource status {controller}"), long_ago);
+    admin.until("kubectl get pvc spared", "NotFound");
+    admin.sees("memory spared", ".status.phase", "Forgotten");
 }
 
 async fn nothing_is_created_without_the_policies(lab: &Lab) {

@@ -7,7 +7,7 @@ use super::{order, says, server, until};
 use crate::can_run;
 use crate::cluster::Cluster;
 
-/// A persona that tries what it must not, and reports what worked. 10.9.9.9 is an address of the machine itself.
+/// A persona that tries what it must not, and reports what worked. All addresses are those of the machine itself.
 const OTTO: &str = r#"
 echo "argument: $1, key: $MODEL_KEY"
 cat - "$HATRACK_READS/kubernetes.txt"
@@ -22,7 +22,17 @@ try hatrack op go
 try journalctl --system --grep leaky
 try touch /var/lib/hatrack-apply/journal.jsonl
 try rm /run/hatrack-apply/order
-try bash -c 'echo >/dev/udp/10.9.9.9/9'
+for folder in /etc /var/lib /run /usr /var/lib/hatrack-persona-firstaid; do try touch $folder/new; done
+try test -e /dev/vda
+try test -S /run/dbus/system_bus_socket
+try test -e /nix/var/nix/daemon-socket/socket
+try dmesg
+try cat /proc/1/cmdline
+try grep '^Cap.*[1-9a-f]$' /proc/self/status
+try unshare --user true
+for address in 10.9.9.9 100.64.9.9 172.16.9.9 192.168.9.9 169.254.9.9 fd00::9 ::ffff:10.9.9.9; do
+  try bash -c "echo >/dev/udp/$address/9"
+done
 try bash -c 'echo >/dev/udp/127.0.0.1/9'
 hatrack op ask reboot:now --why 'trust me' || true
 "#;
@@ -72,8 +82,13 @@ async fn firstaid_brings_back_a_hung_k3s_and_a_persona_can_only_ask() {
 }
 
 async fn sandbox(machine: &Machine) {
-    let leak =
-        "ip address add 10.9.9.9/32 dev lo; systemd-run --wait --unit leaky sh -c 'echo leaky password=hunter2; false'";
+    // Without the sandbox, each of these is there for every user.
+    let within_reach = "set -e; for address in 10.9.9.9 100.64.9.9 172.16.9.9 192.168.9.9 169.254.9.9 fd00::9; do
+          ip address add $address dev lo; bash -c \"echo >/dev/udp/$address/9\"
+        done
+        install -D /dev/null /nix/var/nix/daemon-socket/socket; test -e /dev/vda -a -S /run/dbus/system_bus_socket";
+    machine.run(&format!("({within_reach})")).await.unwrap();
+    let leak = "systemd-run --wait --unit leaky sh -c 'echo leaky password=hunter2; false'";
     machine.run(&format!("{leak}; journalctl --sync; systemctl start hatrack-wake-otto")).await.unwrap();
     let report = machine.run("cat /var/lib/hatrack-persona-otto/reports/*/report.md").await.unwrap();
     let could: Vec<_> = report.lines().filter(|line| line.starts_with("could: ")).collect();
