@@ -43,8 +43,11 @@ impl Repository<'_> {
         Ok(String::from_utf8_lossy(&self.run(arguments, "").await?).into_owned())
     }
 
-    async fn first_word(&self, arguments: &[&str]) -> Result<Option<String>> {
-        Ok(self.text(arguments).await?.split_whitespace().next().map(str::to_owned))
+    /// The commit of the branch in a list of references. Patterns of git match other names too, such as `refs/heads/a/refs/heads/main`.
+    async fn branch_in(&self, arguments: &[&str]) -> Result<Option<String>> {
+        let rows = self.text(arguments).await?;
+        let branch = rows.lines().filter_map(|row| row.split_once('\t')).find(|(_, name)| *name == BRANCH);
+        Ok(branch.map(|(commit, _)| commit.to_owned()))
     }
 
     pub async fn init(&self) -> Result<()> {
@@ -53,11 +56,11 @@ impl Repository<'_> {
 
     /// The newest commit; `None` before the first.
     pub async fn head(&self) -> Result<Option<String>> {
-        self.first_word(&["for-each-ref", BRANCH]).await
+        self.branch_in(&["for-each-ref", "--format=%(objectname)%09%(refname)", BRANCH]).await
     }
 
     pub async fn remote_head(&self, remote: &str) -> Result<Option<String>> {
-        self.first_word(&["ls-remote", "--", remote, BRANCH]).await
+        self.branch_in(&["ls-remote", "--", remote, BRANCH]).await
     }
 
     pub async fn fetch(&self, remote: &str) -> Result<()> {

@@ -6,6 +6,7 @@ mod turn;
 
 use std::cell::RefCell;
 use std::convert::Infallible;
+use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use futures::future::select_all;
@@ -121,7 +122,7 @@ impl Keeper<'_> {
     /// Id, times and state version stay those of the request, so a request that comes again gives the same order.
     async fn take(&self, asker: &Asker<'_>, request: Claims) -> Result<Reply> {
         self.keeps(&request.aud, &request.sub)?;
-        self.askers.count(asker, &request)?;
+        self.count(asker, &request).await?;
         let claims = Claims { asker: Words::lossy(&asker.name), rule: None, note: None, ..request };
         let confirm = async |condition: &Condition| {
             self.confirm(condition, asker, &claims.sub).await.map_err(|error| format!("{error:#}"))
@@ -132,6 +133,17 @@ impl Keeper<'_> {
             Judgement::Sign(rule) => Box::pin(self.order(claims, rule)).await,
             Judgement::Hold(why) => self.hold(claims, &why).await,
         }
+    }
+
+    /// Journals show signed requests, so anybody may send one again, also to a keeper that has started since. That costs its asker nothing.
+    async fn count(&self, asker: &Asker<'_>, request: &Claims) -> Result<()> {
+        if request.req.is_some() && !self.askers.has_counted(asker, request) {
+            let progress = self.call(&request.sub, &Call::Query(Query::Progress(request.jti.clone()))).await?;
+            if progress.progress()? != Progress::Unknown {
+                return Ok(());
+            }
+        }
+        Ok(self.askers.count(asker, request, Instant::now())?)
     }
 
     /// Fails unless the condition is known to be met.

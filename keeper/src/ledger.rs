@@ -1,6 +1,8 @@
 //! Writes the ledger: the journal of this machine from its socket, those of the others from NATS. It keeps no cursor: it reads everything
 //! again when it starts, and adds what the last commit lacks.
 
+mod gaps;
+
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -24,9 +26,6 @@ use crate::git::{BRANCH, Repository};
 
 /// Time between two looks at this machine's journal, and the shortest between two commits.
 const PAUSE: Duration = Duration::from_secs(1);
-
-/// Lines that are fetched of another machine to close a gap.
-const MAX_FETCHED: usize = 100_000;
 
 struct Writer<'a> {
     config: &'a Config,
@@ -68,7 +67,7 @@ pub async fn run(config: &Config) -> Result<Infallible> {
     Ok(tokio::select! {
         never = writer.follow_own_journal() => never,
         never = Nats::stay_connected(config, async |nats| {
-            nats.follow_audit(async |machine, line| writer.hear(nats, machine, line).await).await
+            gaps::follow(nats, |machine, entry| writer.add(machine, entry)).await
         }) => never,
         never = writer.commit() => never,
         never = writer.push(remote.as_deref()) => never,
@@ -141,25 +140,6 @@ impl Writer<'_> {
             }
             sleep(PAUSE).await;
         }
-    }
-
-    /// Takes a line from NATS. Returns `false` if it has to come again.
-    async fn hear(&self, nats: &Nats, machine: &str, line: &[u8]) -> bool {
-        let (Ok(machine), Ok(entry)) = (machine.parse::<Name>(), Entry::parse(line)) else {
-            tracing::warn!(machine, "dropped a message that is no line of a journal");
-            return true;
-        };
-        if self.add(&machine, entry.clone()) {
-            return true;
-        }
-        // The stream has lost the older lines, but their machine has them.
-        let Ok(journal) = read_journal(0..MAX_FETCHED, async |call| nats.call(&machine, call).await).await else {
-            return false;
-        };
-        if !journal.into_iter().chain([entry]).all(|entry| self.add(&machine, entry)) {
-            tracing::warn!(%machine, "dropped a line that follows no line of its machine");
-        }
-        true
     }
 
     async fn commit(&self) -> Infallible {

@@ -16,7 +16,7 @@ use hatrack_ops::refusal::Reason;
 use hatrack_ops::values::Name;
 use hatrack_service::backoff::ExponentialBackoff;
 use hatrack_service::log::FailureLog;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout};
 
 pub use self::streams::Stream;
@@ -31,6 +31,8 @@ const REPLY_TIME: Duration = Duration::from_secs(30);
 /// Header with the inbox for the reply. JetStream uses a message's own reply subject for its acknowledgement.
 const REPLY_TO: &str = "Hatrack-Reply-To";
 
+const PERMISSIONS: &str = "docs/orders.md lists the permissions that a user needs";
+
 /// Questions that are answered at the same time.
 const QUESTIONS: usize = 32;
 
@@ -41,6 +43,8 @@ pub struct Nats {
     jetstream: jetstream::Context,
     workspace: Name,
     lost: Arc<Notify>,
+    /// The server's last error. It belongs to no request: one that lacks a permission only times out.
+    server_error: watch::Receiver<String>,
 }
 
 impl Nats {
@@ -55,13 +59,23 @@ impl Nats {
             options = read.with_context(|| format!("failed to read the credentials `{}`", file.display()))?;
         }
         if let Some(file) = &nats.certificate_authority {
+            hatrack_service::file::check_size(file, hatrack_service::file::MAX_SIZE)
+                .with_context(|| format!("failed to read the CA certificate `{}`", file.display()))?;
             options = options.add_root_certificates(file.clone());
         }
         let lost = Arc::new(Notify::new());
         let notifier = Arc::clone(&lost);
+        let (errors, server_error) = watch::channel(String::new());
         let options = options.name("hatrack-ops").request_timeout(Some(TIMEOUT)).event_callback(move |event| {
-            if matches!(event, Event::Disconnected) {
-                notifier.notify_one();
+            match event {
+                Event::Disconnected => notifier.notify_one(),
+                Event::ServerError(error) => {
+                    let error = error.to_string();
+                    if errors.send_replace(error.clone()) != error {
+                        tracing::warn!(error, hint = PERMISSIONS, "the NATS server reports an error");
+                    }
+                }
+                _ => {}
             }
             async {}
         });
@@ -69,7 +83,17 @@ impl Nats {
         let client = connected.await.context("there is no connection to the NATS server")?;
         let mut jetstream = jetstream::new(client.clone());
         jetstream.set_timeout(TIMEOUT);
-        Ok(Self { client, jetstream, workspace: config.workspace.clone(), lost })
+        Ok(Self { client, jetstream, workspace: config.workspace.clone(), lost, server_error })
+    }
+
+    /// Adds to the error of a request what the server has reported meanwhile.
+    async fn explained<T>(&self, request: impl Future<Output = Result<T>>) -> Result<T> {
+        let mut server_error = self.server_error.clone();
+        server_error.mark_unchanged();
+        Box::pin(request).await.map_err(|error| match server_error.has_changed() {
+            Ok(true) => error.context(format!("the server says {:?} ({PERMISSIONS})", *server_error.borrow())),
+            _ => error,
+        })
     }
 
     /// Runs `session` on one connection after another, each with its streams in place. Without a server in the configuration it only waits.
@@ -119,7 +143,8 @@ impl Nats {
     }
 
     async fn ask(&self, machine: &Name, query: &Query) -> Result<Reply> {
-        parse(&self.client.request(self.query_subject(machine), serde_json::to_vec(query)?.into()).await?.payload)
+        let request = self.client.request(self.query_subject(machine), serde_json::to_vec(query)?.into());
+        parse(&self.explained(async { Ok(request.await?) }).await?.payload)
     }
 
     async fn enqueue(&self, stream: Stream, machine: &Name, token: &str) -> Result<Reply> {

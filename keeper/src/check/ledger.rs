@@ -7,7 +7,9 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 use hatrack_ops::config::Config;
 use hatrack_ops::ledger::Ledger;
+use hatrack_ops::line::Entry;
 use hatrack_ops::values::list;
+use hatrack_transport::nats::{Nats, Stream};
 use hatrack_transport::{read_journal, socket};
 use jiff::Timestamp;
 use nix::unistd::Uid;
@@ -27,6 +29,9 @@ pub async fn check(config: &Config) -> Result<Vec<String>> {
     let repository = Repository(&settings.repository);
     let (ledger, mut findings) = content(&repository, &settings.known_forks).await?;
     findings.extend(or_error("unknown", own_journal(config, &ledger).await));
+    if config.nats.is_some() {
+        findings.extend(or_error("unknown", Box::pin(other_journals(config, &ledger)).await));
+    }
     if let Some(url) = &settings.remote {
         findings.extend(or_error("unknown", remote(&repository, url).await));
     }
@@ -77,6 +82,22 @@ async fn own_journal(config: &Config, ledger: &Ledger) -> Result<Vec<String>> {
         format!("behind: line {} of this machine's journal is missing: see `journalctl -u hatrack-ledger`", index + 1)
     };
     Ok(missing.map(describe).into_iter().collect())
+}
+
+/// Lines are chained, so the ledger has all lines of a machine if it has the last.
+async fn other_journals(config: &Config, ledger: &Ledger) -> Result<Vec<String>> {
+    let (nats, mut findings) = (Nats::connect(config).await?, Vec::new());
+    for machine in nats.audited_machines().await? {
+        let Some((_, line)) = nats.last(Stream::Audit, machine.as_str()).await? else { continue };
+        match Entry::parse(&line) {
+            Ok(entry) if ledger.has(&entry) || !is_overdue(entry.line.time.as_second()) => {}
+            Ok(_) => findings.push(format!(
+                "behind: the last line of {machine} in NATS is missing: see `journalctl -u hatrack-ledger`"
+            )),
+            Err(_) => findings.push(format!("unknown: the last message of {machine} in NATS is no line of a journal")),
+        }
+    }
+    Ok(findings)
 }
 
 async fn remote(repository: &Repository<'_>, url: &str) -> Result<Vec<String>> {

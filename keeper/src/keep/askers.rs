@@ -8,7 +8,11 @@ use anyhow::{Context, Result};
 use hatrack_ops::config::Config;
 use hatrack_ops::refusal::{Reason, Refusal};
 use hatrack_ops::token::{self, Claims, Kind};
+use jiff::Timestamp;
 use nix::unistd::User;
+
+/// How long a request is remembered: longer than it can be valid.
+const MEMORY: Duration = Duration::from_mins(15);
 
 pub struct Asker<'a> {
     /// `persona:NAME` or `asker:NAME`.
@@ -19,13 +23,19 @@ pub struct Asker<'a> {
 pub struct Askers<'a> {
     config: &'a Config,
     per_minute: usize,
-    /// The requests of the last minute, by asker.
-    recent: RefCell<HashMap<String, Vec<(Instant, Claims)>>>,
+    /// By asker.
+    counted: RefCell<HashMap<String, Vec<Counted>>>,
+}
+
+struct Counted {
+    request: Claims,
+    time: Instant,
+    is_expired: bool,
 }
 
 impl<'a> Askers<'a> {
     pub fn new(config: &'a Config, per_minute: usize) -> Self {
-        Self { config, per_minute, recent: RefCell::default() }
+        Self { config, per_minute, counted: RefCell::default() }
     }
 
     /// The persona that runs as a user. It has no key that it could leak.
@@ -48,16 +58,50 @@ impl<'a> Askers<'a> {
         Ok((Asker { name: format!("asker:{name}"), spiffe_id: asker.spiffe_id.as_deref() }, claims))
     }
 
-    /// Counts a request. One that is delivered again counts once.
-    pub fn count(&self, asker: &Asker<'_>, request: &Claims) -> Result<(), Refusal> {
-        let mut all = self.recent.borrow_mut();
-        let recent = all.entry(asker.name.clone()).or_default();
-        recent.retain(|(time, earlier)| time.elapsed() < Duration::from_mins(1) && earlier != request);
-        if recent.len() >= self.per_minute {
-            let message = format!("{} has reached its limit of requests: {} in a minute", asker.name, self.per_minute);
+    /// Whether a request was counted before.
+    pub fn has_counted(&self, asker: &Asker<'_>, request: &Claims) -> bool {
+        self.counted.borrow().get(&asker.name).is_some_and(|all| all.iter().any(|earlier| earlier.request == *request))
+    }
+
+    /// Counts a request, unless it comes again. Anybody can send a signed request again, so those that have expired have a limit of their own.
+    pub fn count(&self, asker: &Asker<'_>, request: &Claims, now: Instant) -> Result<(), Refusal> {
+        if self.has_counted(asker, request) {
+            return Ok(());
+        }
+        let is_expired = request.req.is_some() && !request.is_valid_at(Timestamp::now());
+        let mut all = self.counted.borrow_mut();
+        let counted = all.entry(asker.name.clone()).or_default();
+        counted.retain(|earlier| now - earlier.time < MEMORY);
+        let alike = counted
+            .iter()
+            .filter(|earlier| earlier.is_expired == is_expired && now - earlier.time < Duration::from_mins(1));
+        if alike.count() >= self.per_minute {
+            let what = if is_expired { "expired requests" } else { "requests" };
+            let message = format!("{} has reached its limit of {what}: {} in a minute", asker.name, self.per_minute);
             return Err(Reason::Limit.refusal(message, "wait a minute"));
         }
-        recent.push((Instant::now(), request.clone()));
+        counted.push(Counted { request: request.clone(), time: now, is_expired });
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn request_counts_only_in_the_minute_of_its_first_arrival() {
+        let config = from_value(json!({"workspace": "home", "machine": "gpu-1"})).unwrap();
+        let (askers, asker) = (Askers::new(&config, 1), Asker { name: "asker:pod".to_owned(), spiffe_id: None });
+        let start = Instant::now();
+        let is_taken = |id: &str, seconds| {
+            let claims = json!({"aud": "home", "sub": "gpu-1", "scope": "restart:a", "jti": id, "why": "x",
+                "expected_state_version": "", "iat": 0, "exp": 0});
+            askers.count(&asker, &from_value(claims).unwrap(), start + Duration::from_secs(seconds)).is_ok()
+        };
+        assert!(is_taken("request-1", 0) && !is_taken("request-2", 59) && is_taken("request-1", 59));
+        assert!(is_taken("request-1", 600) && is_taken("request-2", 600) && !is_taken("request-3", 601));
     }
 }

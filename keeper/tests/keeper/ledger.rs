@@ -46,6 +46,11 @@ async fn no_change_of_the_ledger_goes_unnoticed() {
     site.ok(&format!("cd clone; git checkout -q --orphan new; {COMMIT} --allow-empty; git push -q -f origin new:main"))
         .await;
     site.says("hatrack-keeper check ledger", 1, "which this machine has not written").await;
+    // git lists this branch first, if it is asked for `refs/heads/main`.
+    site.ok("git -C ledger.git push -q ../remote.git main:refs/heads/a/refs/heads/main").await;
+    site.says("hatrack-keeper check ledger", 1, "which this machine has not written").await;
+    site.ok("git init -q --bare other.git; git -C ledger.git push -q ../other.git main:refs/heads/main/a").await;
+    site.says("hatrack-keeper check ledger other.git", 2, "has no branch main").await;
     site.ok("hatrack op ask restart:b --why x").await;
     ledger.says("failed to push the ledger").await;
     has_journal(&site, "ledger.git", "control-1", &site).await;

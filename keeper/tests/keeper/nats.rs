@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use async_nats::jetstream::{self, stream};
 use futures::StreamExt;
+use hatrack_fixtures::faketime::shifted;
 use hatrack_ops::protocol::{Call, Query};
 use hatrack_ops::token::{Claims, Kind};
 use hatrack_site::{NatsServer, Site, until};
@@ -22,7 +23,7 @@ async fn connected(name: &str, server: &NatsServer) -> Site {
 }
 
 /// control-1, whose keeper signs for gpu-1, and gpu-1.
-async fn pair(server: &NatsServer) -> (Site, Site) {
+pub async fn pair(server: &NatsServer) -> (Site, Site) {
     let (control, gpu) = (connected("control-1", server).await, connected("gpu-1", server).await);
     control.configure("keeper.machines = ['gpu-1']");
     control.policy(SIGN_ALL);
@@ -209,4 +210,74 @@ async fn an_asker_chooses_neither_the_subject_of_the_reply_nor_what_a_person_sig
     assert_eq!(soon("a reply", replies.next()).await.unwrap().subject.as_str(), "_INBOX.reply");
     gpu.says("hatrack op held", 0, "a keeper sees that only on its own machine").await;
     gpu.says("hatrack op sign request-1 --yes", 1, "several ids").await;
+}
+
+#[tokio::test]
+async fn nats_server_cannot_choose_what_a_person_signs() {
+    let server = NatsServer::start().await;
+    let (control, gpu) = pair(&server).await;
+    let (apply, _keeper) = (gpu.start("apply").await, control.start("keep").await);
+    apply.says("reading from NATS").await;
+    let id = control.says("otto op ask risky:harmless --why x --on gpu-1 -o name", 1, "").await;
+    let status = socket::call(&gpu.path("order"), &Call::Query(Query::Status)).await.unwrap();
+    let forged = serde_json::to_string(&status).unwrap().replace("risky:harmless", "restart:harmful");
+    drop(apply);
+    let client = async_nats::connect(server.url()).await.unwrap();
+    let mut queries = client.subscribe("ops.query.home.gpu-1").await.unwrap();
+    let answers = tokio::spawn(async move {
+        while let Some(query) = queries.next().await {
+            let answer = if query.payload == "\"status\"" { forged.clone() } else { r#"{"lines": []}"#.to_owned() };
+            client.publish(query.reply.unwrap(), answer.into()).await.unwrap();
+        }
+    });
+    control.until("hatrack op status --on gpu-1").await;
+    let sign = format!("hatrack op sign {id:.8} --on gpu-1 --key ada");
+    control.says(&format!("{sign} --yes"), 2, "`--yes` needs the scope").await;
+    control.says(&format!("{sign} --yes risky:harmless"), 1, "is for restart:harmful, not for risky:harmless").await;
+    control.says(&sign, 1, "restart:harmful on gpu-1 in home").await;
+    answers.abort();
+
+    let _apply = gpu.start("apply").await;
+    control.until("hatrack op held --on gpu-1 | grep risky:harmless").await;
+    control.says(&format!("{sign} --yes risky:harmless"), 0, "ordered by ada").await;
+    assert_eq!(gpu.starts(), ["harmless"]);
+}
+
+#[tokio::test]
+async fn line_that_cannot_be_placed_holds_back_only_its_machine() {
+    let server = NatsServer::start().await;
+    let ((control, gpu), off) = (pair(&server).await, connected("pi-1", &server).await);
+    let (_apply, apply) = (control.start("apply").await, off.start("apply").await);
+    off.ok("hatrack op ask restart:a --why x").await;
+    apply.says("reading from NATS").await;
+    let audit = jetstream(&server).await.get_stream("ops-audit-home").await.unwrap();
+    until("four lines", async || audit.get_raw_message(4).await.is_ok()).await;
+    drop(apply);
+    let first = off.ok("head -n 1 journal.jsonl").await;
+    for number in 1..=4 {
+        if audit.get_raw_message(number).await.unwrap().payload == first {
+            audit.delete_message(number).await.unwrap();
+        }
+    }
+    // With a subscriber, a query to the machine waits for its timeout.
+    let watcher = async_nats::connect(server.url()).await.unwrap();
+    let mut queries = watcher.subscribe("ops.query.home.pi-1").await.unwrap();
+    watcher.flush().await.unwrap();
+    let ledger = control.start("ledger").await;
+    soon("a query", queries.next()).await;
+    let _gpu = gpu.start("apply").await;
+    gpu.ok("hatrack op ask restart:b --why x").await;
+    has_journal(&control, "ledger.git", "gpu-1", &gpu).await;
+    has_journal(&control, "ledger.git", "control-1", &control).await;
+    let findings = control.says(&shifted("+1h", "hatrack-keeper check ledger"), 1, "").await;
+    assert!(
+        findings.starts_with("behind: the last line of pi-1 in NATS") && findings.lines().count() == 1,
+        "{findings}"
+    );
+    queries.unsubscribe().await.unwrap();
+    ledger.says("no answer from pi-1").await;
+
+    let _apply = off.start("apply").await;
+    has_journal(&control, "ledger.git", "pi-1", &off).await;
+    control.ok(&shifted("+1h", "hatrack-keeper check ledger")).await;
 }

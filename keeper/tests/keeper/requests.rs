@@ -2,7 +2,11 @@
 
 use std::sync::{Arc, Mutex};
 
+use hatrack_ops::protocol::{Call, Reply};
+use hatrack_ops::token::{Claims, Kind};
 use hatrack_service::endpoints::{self, Endpoints};
+use hatrack_transport::socket;
+use serde_json::json;
 
 use crate::{SIGN_ALL, site};
 
@@ -57,6 +61,31 @@ async fn the_keeper_refuses_strangers_floods_and_a_wrong_key() {
     .await;
     site.says("hatrack-keeper keep", 2, "another process listens").await;
     site.says("cp ada keeper; hatrack-keeper keep", 2, "no keeper among the signers has it").await;
+}
+
+#[tokio::test]
+async fn requests_that_others_send_again_do_not_lock_their_asker_out() {
+    let site = site("control-1").await;
+    site.configure("keeper.requests-per-minute = 1");
+    let (_apply, keeper) = (site.start("apply").await, site.start("keep").await);
+    let send = async |token| socket::call(&site.path("ask"), &Call::Request(token)).await.unwrap();
+    site.says("hatrack op ask restart:a --why x --key pod", 1, "Held for a person").await;
+    drop(keeper);
+    let _keeper = site.start("keep").await;
+
+    let claims =
+        "select(.proof).proof.token | split(\".\")[1] | gsub(\"-\"; \"+\") | gsub(\"_\"; \"/\") | @base64d | fromjson";
+    let recorded = site.ok(&format!("jq -r '{claims} | .req' journal.jsonl")).await;
+    assert!(matches!(send(recorded).await, Reply::Progress(_)));
+    for (id, words) in [("request-1", "is not valid at"), ("request-2", "limit of expired requests")] {
+        let claims = json!({"aud": "home", "sub": "control-1", "scope": "restart:old", "jti": id, "why": "x",
+            "expected_state_version": "", "iat": 0, "exp": 600});
+        let expired =
+            serde_json::from_value::<Claims>(claims).unwrap().sign(Kind::Request, &site.read("pod").parse().unwrap());
+        let reply = format!("{:?}", send(expired).await);
+        assert!(reply.contains(words), "{reply}");
+    }
+    site.says("hatrack op ask restart:b --why x --key pod", 1, "Held for a person").await;
 }
 
 /// The pages of an agent, with metrics that the test chooses. `tests/machine` has a real one.

@@ -3,11 +3,13 @@
 
 #![allow(clippy::unwrap_used, clippy::missing_panics_doc, reason = "a helper of a test fails the test")]
 
+mod accounts;
 mod desk;
 mod nats;
 mod shell;
 mod site;
 
+pub use accounts::Account;
 pub use desk::Desk;
 pub use nats::NatsServer;
 pub use shell::{Output, Shell, playbook, until};

@@ -1,5 +1,6 @@
 //! The streams of a workspace in JetStream.
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use async_nats::header::NATS_EXPECTED_LAST_SUBJECT_SEQUENCE;
 use async_nats::jetstream::Message;
 use async_nats::jetstream::consumer::pull;
 use async_nats::jetstream::stream::{self, LastRawMessageErrorKind, RetentionPolicy};
-use futures::StreamExt;
+use futures::{StreamExt, TryStreamExt};
 use hatrack_ops::line::Entry;
 use hatrack_ops::token::LIFETIME;
 use hatrack_ops::values::Name;
@@ -75,8 +76,10 @@ impl Nats {
 
     pub(super) async fn create_streams(&self) -> Result<()> {
         for stream in Stream::ALL {
-            let created = self.jetstream.get_or_create_stream(self.settings(stream)).await;
+            let created =
+                self.explained(async { Ok(self.jetstream.get_or_create_stream(self.settings(stream)).await?) });
             created
+                .await
                 .with_context(|| format!("failed to create the stream {}, which needs JetStream", self.name(stream)))?;
         }
         self.check_streams().await
@@ -86,8 +89,8 @@ impl Nats {
     pub async fn check_streams(&self) -> Result<()> {
         for stream in Stream::ALL {
             let stream::Config { name, retention, subjects, .. } = self.settings(stream);
-            let found =
-                self.jetstream.get_stream(&name).await.with_context(|| format!("failed to read the stream {name}"))?;
+            let found = self.explained(async { Ok(self.jetstream.get_stream(&name).await?) }).await;
+            let found = found.with_context(|| format!("failed to read the stream {name}"))?;
             let found = &found.cached_info().config;
             ensure!(
                 found.retention == retention && found.subjects == subjects,
@@ -101,17 +104,20 @@ impl Nats {
     /// Returns the sequence number of the message.
     pub(super) async fn store(&self, stream: Stream, last: &str, headers: HeaderMap, text: &str) -> Result<u64> {
         let stored = self.jetstream.publish_with_headers(self.subject(stream, last), headers, text.to_owned().into());
-        Ok(stored.await?.await?.sequence)
+        self.explained(async { Ok(stored.await?.await?.sequence) }).await
     }
 
     /// Sequence number and content of the last message whose subject ends in `last`.
     pub async fn last(&self, stream: Stream, last: &str) -> Result<Option<(u64, Vec<u8>)>> {
         let found = self.jetstream.get_stream_no_info(self.name(stream)).await?;
-        match found.get_last_raw_message_by_subject(&self.subject(stream, last)).await {
-            Ok(message) => Ok(Some((message.sequence, message.payload.to_vec()))),
-            Err(error) if error.kind() == LastRawMessageErrorKind::NoMessageFound => Ok(None),
-            Err(error) => Err(error.into()),
-        }
+        let read = async {
+            match found.get_last_raw_message_by_subject(&self.subject(stream, last)).await {
+                Ok(message) => Ok(Some((message.sequence, message.payload.to_vec()))),
+                Err(error) if error.kind() == LastRawMessageErrorKind::NoMessageFound => Ok(None),
+                Err(error) => Err(error.into()),
+            }
+        };
+        self.explained(read).await
     }
 
     /// Stores a message if the last of its subject still has the number `after`, which is 0 for none. Returns its own number.
@@ -124,6 +130,19 @@ impl Nats {
     /// Publishes a line of a machine's journal.
     pub async fn publish_line(&self, machine: &Name, entry: &Entry) -> Result<()> {
         self.store(Stream::Audit, machine.as_str(), HeaderMap::new(), &entry.text).await.map(drop)
+    }
+
+    /// The machines of which the stream has lines, in the order of their names.
+    pub async fn audited_machines(&self) -> Result<Vec<Name>> {
+        let subjects = async {
+            let stream = self.jetstream.get_stream_no_info(self.name(Stream::Audit)).await?;
+            Ok(stream.info_with_subjects(self.subject(Stream::Audit, "*")).await?.try_collect().await?)
+        };
+        let subjects: BTreeMap<String, usize> = self
+            .explained(subjects)
+            .await
+            .with_context(|| format!("failed to read the stream {}", self.name(Stream::Audit)))?;
+        Ok(subjects.keys().filter_map(|subject| subject.rsplit('.').next()?.parse().ok()).collect())
     }
 
     /// Hands over all lines that the stream has and gets, each with the machine of its subject. A line comes again if `take` returns `false`.
@@ -149,7 +168,8 @@ impl Nats {
             inactive_threshold: if machine.is_some() { Duration::ZERO } else { Duration::from_mins(5) },
             ..pull::Config::default()
         };
-        let mut consumer = self.jetstream.create_consumer_on_stream(settings, self.name(stream)).await?;
+        let created = async { Ok(self.jetstream.create_consumer_on_stream(settings, self.name(stream)).await?) };
+        let mut consumer = self.explained(created).await?;
         tracing::info!(stream = self.name(stream), "reading from NATS");
         loop {
             match consumer.batch().max_messages(1).expires(ROUND).messages().await?.next().await {
