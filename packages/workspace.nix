@@ -38,6 +38,7 @@ let
       (fileset.difference ../docs (
         fileset.unions [
           ../docs/enrollment.md
+          ../docs/personas.md
           ../docs/pictures.md
           ../docs/transitions.md
         ]

@@ -25,6 +25,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: cachix/install-nix-action@v31
       - run: tests/nix/digest check
+      - run: sudo apt-get update && sudo apt-get install --yes debian-archive-keyring mmdebstrap
       # Mount namespaces need root, and its own Git has to be told whose repository this is. The job `test` builds the part `tests`.
       - run: |
           sudo git config --global --add safe.directory "$PWD"

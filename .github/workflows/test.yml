@@ -35,6 +35,8 @@ jobs:
       - run: git config --global --add safe.directory "$PWD"
       - run: rustup component add clippy rustfmt
       - run: make ${{ matrix.suite }}
+        env:
+          NO_SKIP: ${{ matrix.suite != 'test' && '1' || '' }}
 
   boot:
     runs-on: ubuntu-24.04

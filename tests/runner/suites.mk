@@ -3,8 +3,9 @@
 CHECK = lint unit sources
 TEST = $(CHECK) servers scripts
 SLOW = released pods machines nix boot ignored
+SETUPS = setup-released setup-machines setup-nix setup-boot
 
-.PHONY: check test test-all $(TEST) $(SLOW) suites compile setup setup-machines setup-boot
+.PHONY: check test test-all $(TEST) $(SLOW) suites compile setup $(SETUPS)
 # Cargo, and what the tests compile, count the cores themselves.
 unexport MAKEFLAGS MFLAGS
 # With huge pages, rustc is a little faster. The servers of the control plane collect their garbage less often.
@@ -62,25 +63,26 @@ scripts: setup
 	$(STEP) tests/dependencies
 	$(STEP) tests/install
 
-released:
+released: setup-released
 	$(STEP) tests/released/compile
 
 pods: setup
-	tests/pods/setup
+	@tests/pods/setup >/dev/null
 	$(STEP) $(CARGO_TEST) --test pods
 
 machines: setup setup-machines
 	$(STEP) $(CARGO_TEST) --test machine
 
-nix: setup
+nix: setup-nix
 	$(STEP) tests/nix/run hosts outputs tests repositories examples
 
 boot: setup setup-boot
 	$(STEP) tests/nix/boot/run
 
-# An ignored test whose name begins with `subprocess_` is started by another test.
+# An ignored test whose name begins with `subprocess_` is started by another test. `--tests` leaves out a target with `test = false`.
 ignored: setup setup-machines
-	$(STEP) $(CARGO_TEST) --tests --test machine -- --ignored --skip subprocess_
+	$(STEP) $(CARGO_TEST) --tests -- --ignored --skip subprocess_
+	$(STEP) $(CARGO_TEST) --test machine -- --ignored
 
 compile: setup
 	cargo test --workspace --no-run
@@ -88,7 +90,7 @@ compile: setup
 setup:
 	@tests/setup
 
-setup-machines setup-boot: setup-%:
+$(SETUPS): setup-%:
 	@tests/setup $*
 
 suites:

@@ -7,7 +7,7 @@ use hatrack_ops::redact::Redactor;
 
 /// The examples of the manual, which have an ellipsis for each secret part.
 fn documented_forms() -> Vec<String> {
-    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/personas.md")).unwrap();
+    let page = include_str!("../../../docs/personas.md");
     let table = page.split("| secret | examples |").nth(1).unwrap().split("\n\n").next().unwrap();
     let cells = table.lines().filter_map(|row| row.split(" | ").nth(1));
     let examples = cells.flat_map(|cell| cell.split('`').skip(1).step_by(2));
