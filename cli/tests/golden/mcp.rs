@@ -32,8 +32,9 @@ impl Agent {
         let agent = Self { client, _server: server };
         // The lists arrive one by one.
         let live = async {
-            for what in ["status", "agents", "signals"] {
-                while !agent.call("look", json!({"what": what})).await.1.starts_with("live\n") {}
+            let is_partial = |text: &str| text.contains("nothing is known yet") || text.contains("are not listed");
+            for what in ["status", "hats", "agents", "signals"] {
+                while is_partial(&agent.call("look", json!({"what": what})).await.1) {}
             }
         };
         tokio::time::timeout(PATIENCE, live).await.unwrap();

@@ -49,11 +49,12 @@ fn signal(name: &str, payload: &str, intensity: f64) -> Value {
 fn no_command_prints_a_hidden_character() {
     let session = lab();
     let lists = ["nodes", "phones", "hats", "hats boss", "bindings", "why boss-eve -n farm", "agents", "signals"];
+    let style = regex::Regex::new("\u{1b}\\[[0-9]*m").unwrap();
     for line in lists.iter().flat_map(|list| ["wide", "json"].map(|format| format!("{list} -o {format}"))) {
         // Without colours, escape sequences would be removed in any case.
         let output = session.command(&format!("{line} --color always")).output().unwrap();
         let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-        let text = regex::Regex::new("\u{1b}\\[[0-9]*m").unwrap().replace_all(&text, "");
+        let text = style.replace_all(&text, "");
         assert!(output.status.success() && text.contains("EVIL"), "{line}: {text}");
         assert!(!text.contains(HIDDEN) && !text.contains("\nEVIL"), "{line}: {text:?}");
     }
