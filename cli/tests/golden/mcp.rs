@@ -116,6 +116,8 @@ async fn an_agent_asks_for_a_hat_and_takes_it_off() {
     let (failed, text) = agent.call("wear", json!({"hat": "boss"})).await;
     assert!(!failed && text.contains("is Pending: \"0 of 2 co-signers"), "{text}");
     let binding = text.split(' ').next().unwrap().to_owned();
+    let (failed, text) = agent.call("look", json!({"what": "bindings", "name": binding})).await;
+    assert!(!failed, "the list may not have it yet: {text}");
     let (failed, text) = agent.call("why", json!({"binding": binding})).await;
     assert!(!failed && text.contains("\"rule\": \"quorum\""), "{text}");
     assert!(agent.call("wear", json!({"hat": "boss"})).await.1.starts_with(&binding), "there is one request");

@@ -3,7 +3,7 @@
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use hatrack_testbed::Matcher;
+use hatrack_testbed::{Matcher, Recorded};
 use rmcp::model::CallToolRequestParams;
 use rmcp::service::RunningService;
 use rmcp::{RoleClient, ServiceExt};
@@ -37,11 +37,11 @@ impl Agent {
         (result.is_error == Some(true), text)
     }
 
-    /// The first answer that does not say that a list is on its way.
+    /// The first answer that does not say that the cluster is slow.
     async fn look(&self, what: &str, name: Option<&str>) -> String {
         hatrack_admission_tests::eventually("the lists arrive", async || {
             let (_, text) = self.call("look", json!({"what": what, "name": name})).await;
-            (!text.contains("nothing is known yet")).then_some(text)
+            (!text.contains("the cluster has not ")).then_some(text)
         })
         .await
     }
@@ -67,6 +67,22 @@ async fn answer_waits_for_the_first_list_and_never_guesses() {
         assert_eq!(agent.call("look", arguments).await, unknown);
     }
     assert_eq!(agent.look("nodes", Some("no-such-node")).await, "there is no nodes/no-such-node");
+}
+
+#[tokio::test]
+async fn list_that_lags_behind_proves_no_absence() {
+    let cluster = Cluster::start().await;
+    let reader = Reader::of(&cluster.plane).await;
+    let agent = Agent::connect(reader.command("mcp")).await;
+    assert!(agent.look("nodes", Some(&reader.node)).await.starts_with("live\n"));
+    let is_watch = |request: &Recorded| request.path.ends_with("/clusternodes") && request.query.contains("watch=true");
+    let watched = async || reader.proxy.requests().iter().any(is_watch).then_some(());
+    hatrack_admission_tests::eventually("the nodes are watched", watched).await;
+    reader.proxy.stale_watches();
+    let newer = Reader::of(&cluster.plane).await.node;
+    let text = agent.look("nodes", Some(&newer)).await;
+    // The watch may not have been open yet.
+    assert!(text.starts_with("it exists, but is not listed") || text.starts_with("live\nname: "), "{text}");
 }
 
 #[tokio::test]

@@ -5,7 +5,7 @@ use std::fmt::Write;
 use hatrack_api::pheromone::{PheromoneSpec, default_half_life, default_intensity};
 use hatrack_api::proposal::default_ttl;
 use hatrack_api::umwelt::includes;
-use hatrack_api::{Agent, Hat, HatBinding, Umwelt};
+use hatrack_api::{Agent, ClusterNode, Hat, HatBinding, Pheromone, Proposal, Umwelt};
 use hatrack_service::untrusted::{clean_to, quote};
 use kube::ResourceExt;
 use serde_json::Value;
@@ -14,16 +14,37 @@ use super::tools::{Propose, Signal};
 use crate::args::{IdentityOptions, object_key, object_name, signal_type};
 use crate::clock;
 use crate::cluster::Cluster;
-use crate::cluster::kind::Kind;
+use crate::cluster::kind::{Kind, Namespaced};
 use crate::cluster::request::HatRequest;
 use crate::commands::proposal::create::{self, Draft};
 use crate::commands::{release, signal, wear, why};
 use crate::identity::{self, Identity};
+use crate::view::resources::Resource;
+use crate::view::screen::Panel;
 use crate::view::table::MAX_QUOTED;
 use crate::view::{bindings, wearer};
 
 /// Most hats for which the API server is asked about the permission.
 const MAX_HATS: usize = 50;
+
+/// Whether the cluster has the object of a resource right now.
+pub async fn exists(cluster: &Cluster, resource: &Resource) -> anyhow::Result<bool> {
+    async fn has<K: Namespaced>(cluster: &Cluster, key: &str) -> anyhow::Result<bool> {
+        let (namespace, name) = split(cluster, key)?;
+        Ok(cluster.get_in::<K>(&namespace, &name).await?.is_some())
+    }
+    match resource {
+        Resource::Node(name) => Ok(cluster.get::<ClusterNode>(name).await?.is_some()),
+        Resource::Hat(name) => Ok(cluster.get::<Hat>(name).await?.is_some()),
+        Resource::Binding(key) => has::<HatBinding>(cluster, key).await,
+        Resource::Society(Panel::Agents, Some(key)) => has::<Agent>(cluster, key).await,
+        Resource::Society(Panel::Proposals, Some(key)) => has::<Proposal>(cluster, key).await,
+        Resource::Society(_, Some(key)) => has::<Pheromone>(cluster, key).await,
+        Resource::Status | Resource::Nodes | Resource::Hats | Resource::Bindings | Resource::Society(_, None) => {
+            Ok(true)
+        }
+    }
+}
 
 pub async fn why(cluster: &Cluster, key: &str) -> anyhow::Result<String> {
     let (namespace, name) = split(cluster, key)?;

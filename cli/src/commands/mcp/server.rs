@@ -19,13 +19,13 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::sync::{OnceCell, watch};
 use tokio::task::AbortHandle;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::answers;
 use super::tools::{self, Look, Nothing, OneBinding, Wear};
 use crate::args::{IdentityOptions, Mcp};
 use crate::clock;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, kubernetes};
 use crate::live::{Live, lock};
 use crate::view::picture::Picture;
 use crate::view::resources::{self, Resource};
@@ -41,6 +41,9 @@ const UPDATE_PAUSE: Duration = Duration::from_secs(1);
 
 /// Time after the start in which an answer waits for its lists. rmcp allows an answer 5 s after stdin is closed.
 const START_UP: Duration = Duration::from_secs(4);
+
+/// How long to wait for the cluster to confirm that an object is missing, and for a watch to bring one that is not.
+const WATCH_LAG: Duration = Duration::from_secs(2);
 
 const TEXT: &str = "text/plain";
 
@@ -106,7 +109,22 @@ impl Server {
         let mut revisions = self.revisions.clone();
         let listed = revisions.wait_for(|_| !resources::is_awaited(&lock(&self.picture), resource));
         drop(timeout_at(self.started + START_UP, listed).await);
-        Ok(resources::text(&lock(&self.picture), resource, contains, reader, clock::now()))
+        let text = || resources::text(&lock(&self.picture), resource, contains, reader, clock::now());
+        if let Some(text) = text() {
+            return Ok(Some(text));
+        }
+        // A watch lags behind a write, also behind the one that the model has just made.
+        let unlisted = match timeout(WATCH_LAG, answers::exists(&self.cluster, resource)).await {
+            Ok(Ok(false)) => None,
+            // The user may list, but not get.
+            Ok(Err(error)) if error.downcast_ref().is_some_and(kubernetes::Error::is_forbidden) => None,
+            Ok(Ok(true)) => {
+                drop(timeout(WATCH_LAG, revisions.wait_for(|_| text().is_some())).await);
+                Some("it exists, but is not listed: it is new, or a signal that has faded\n")
+            }
+            Ok(Err(_)) | Err(_) => Some("it is not listed, but the cluster has not confirmed that it is missing\n"),
+        };
+        Ok(text().or_else(|| unlisted.map(str::to_owned)))
     }
 
     async fn call(&self, name: &str, arguments: Value) -> anyhow::Result<String> {
