@@ -58,16 +58,18 @@ fn released_commands_and_options_still_exist() {
 
 #[test]
 fn a_released_folder_is_read_with_the_same_output() {
-    let mut session = Session::new();
-    session.set_clock(NOW.parse().unwrap());
-    copy(&released::file("cluster"), &session.folder().join("lab"));
-    for (line, code) in OBJECTS {
-        let name = line.split(' ').next().unwrap();
-        must_have(&format!("answers/{name}.txt"), &released::facts(&answer(&session, line, code)));
-    }
-    for (number, (line, code)) in ANSWERS.into_iter().enumerate() {
-        let name = line.split(' ').next().unwrap();
-        must_have(&format!("answers/{name}-{number}.txt"), &released::shape(&answer(&session, line, code)));
+    for release in released::with("cluster") {
+        let mut session = Session::new();
+        session.set_clock(NOW.parse().unwrap());
+        copy(&release.file("cluster"), &session.folder().join("lab"));
+        for (line, code) in OBJECTS {
+            let name = line.split(' ').next().unwrap();
+            release.must_have(&format!("answers/{name}.txt"), &released::facts(&answer(&session, line, code)));
+        }
+        for (number, (line, code)) in ANSWERS.into_iter().enumerate() {
+            let name = line.split(' ').next().unwrap();
+            release.must_have(&format!("answers/{name}-{number}.txt"), &released::shape(&answer(&session, line, code)));
+        }
     }
 }
 
