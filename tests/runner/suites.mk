@@ -39,7 +39,7 @@ test-all: test $(SLOW)
 # With --examples, rustdoc selects the features that clippy did, and the dependencies are not checked a second time.
 lint:
 	$(STEP) cargo fmt --check
-	$(STEP) cargo clippy --workspace --all-targets -- -D warnings
+	$(STEP) cargo clippy --workspace --all-targets --keep-going -- -D warnings
 	$(STEP) env RUSTDOCFLAGS=-Dwarnings cargo doc --workspace --no-deps --lib --bins --examples --quiet
 
 unit:

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use hatrack_api::ClusterNode;
 use hatrack_api::cluster_node::WornState;
+use hatrack_fixtures::is_root;
 use hatrack_fixtures::released::{self, must_have};
 use hatrack_testbed::Manager;
 use jiff::Timestamp;
@@ -71,6 +72,9 @@ fn worn() -> Value {
 
 #[tokio::test]
 async fn agent_continues_with_the_files_of_the_release() {
+    if !is_root("systemd") {
+        return;
+    }
     let bench = Bench::new(MACHINE).await;
     let manager = Manager::start().await;
     let mut setup = bench.setup();

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use hatrack_api::ClusterNode;
 use hatrack_api::cluster_node::{WornHat, WornState};
+use hatrack_fixtures::is_root;
 use hatrack_testbed::{Manager, Matcher, Response, unique};
 use http::{Method, StatusCode};
 use jiff::Timestamp;
@@ -107,6 +108,9 @@ async fn until(what: &str, wanted: impl Fn() -> bool) {
 
 #[tokio::test]
 async fn service_gets_its_environment_and_is_stopped_once_inactive() {
+    if !is_root("systemd") {
+        return;
+    }
     let folder = tempfile::tempdir().unwrap();
     let (seen, gate) = (folder.path().join("environment"), folder.path().join("gate"));
     let test = WearTest::new(&format!(
@@ -159,6 +163,9 @@ async fn service_gets_its_environment_and_is_stopped_once_inactive() {
 
 #[tokio::test]
 async fn device_never_has_two_wearers() {
+    if !is_root("systemd") {
+        return;
+    }
     let folder = tempfile::tempdir().unwrap();
     let gate = folder.path().join("gate");
     let stop = format!("ExecStop=/bin/sh -c 'while [ ! -e {} ]; do sleep 0.02; done'", gate.display());
@@ -184,6 +191,9 @@ async fn device_never_has_two_wearers() {
 
 #[tokio::test]
 async fn hat_without_a_term_ends_without_the_api_and_restarts_with_it() {
+    if !is_root("systemd") {
+        return;
+    }
     let test = WearTest::sleeping().await;
     let proxy = test.bench.proxy();
     let agent = test.setup(test.bench.through(&proxy)).start();
@@ -201,6 +211,9 @@ async fn hat_without_a_term_ends_without_the_api_and_restarts_with_it() {
 
 #[tokio::test]
 async fn term_ends_without_the_api() {
+    if !is_root("systemd") {
+        return;
+    }
     let test = WearTest::sleeping().await;
     let proxy = test.bench.proxy();
     let mut setup = test.setup(test.bench.through(&proxy));
@@ -218,6 +231,9 @@ async fn term_ends_without_the_api() {
 
 #[tokio::test]
 async fn term_ends_without_the_operator() {
+    if !is_root("systemd") {
+        return;
+    }
     let test = WearTest::sleeping().await;
     let agent = test.setup(test.bench.direct()).start();
     agent.ready().await;
@@ -234,6 +250,9 @@ async fn term_ends_without_the_operator() {
 
 #[tokio::test]
 async fn fence_ends_every_hat_before_the_lease_is_renewed() {
+    if !is_root("systemd") {
+        return;
+    }
     let folder = tempfile::tempdir().unwrap();
     let gate = folder.path().join("gate");
     let stop = format!("ExecStop=/bin/sh -c 'while [ ! -e {} ]; do sleep 0.02; done'", gate.display());
@@ -258,6 +277,9 @@ async fn fence_ends_every_hat_before_the_lease_is_renewed() {
 
 #[tokio::test]
 async fn hats_survive_a_killed_or_stopped_agent() {
+    if !is_root("systemd") {
+        return;
+    }
     let test = WearTest::sleeping().await;
     let setup = test.setup(test.bench.direct());
     let agent = setup.start();
@@ -285,6 +307,9 @@ async fn hats_survive_a_killed_or_stopped_agent() {
 
 #[tokio::test]
 async fn wearers_of_one_hat_do_not_interfere() {
+    if !is_root("systemd") {
+        return;
+    }
     let test = WearTest::sleeping().await;
     let agent = test.setup(test.bench.direct()).start();
     agent.ready().await;
@@ -306,6 +331,9 @@ async fn wearers_of_one_hat_do_not_interfere() {
 
 #[tokio::test]
 async fn invalid_and_failing_hats_are_reported_and_the_agent_is_ready() {
+    if !is_root("systemd") {
+        return;
+    }
     let test = WearTest::new("ExecStart=/bin/false").await;
     let agent = test.setup(test.bench.direct()).start();
     agent.ready().await;
@@ -323,6 +351,9 @@ async fn invalid_and_failing_hats_are_reported_and_the_agent_is_ready() {
 
 #[tokio::test]
 async fn hat_fails_without_systemd_and_the_agent_is_ready() {
+    if !is_root("systemd") {
+        return;
+    }
     let test = WearTest::sleeping().await;
     let mut setup = test.setup(test.bench.direct());
     setup.tables = setup.tables.replace(&test.manager.bus(), "unix:path=/nowhere/bus");
@@ -368,6 +399,9 @@ impl WearTest {
 
 #[tokio::test]
 async fn units_are_checked_only_after_signals() {
+    if !is_root("systemd") {
+        return;
+    }
     let test = WearTest::sleeping().await;
     let agent = test.setup_with("check = \"1h\"\n").start();
     agent.ready().await;
@@ -384,6 +418,9 @@ async fn units_are_checked_only_after_signals() {
 
 #[tokio::test]
 async fn units_are_checked_periodically() {
+    if !is_root("systemd") {
+        return;
+    }
     let test = WearTest::sleeping().await;
     let agent = test.setup_with("check = \"100ms\"\n").start();
     agent.ready().await;
@@ -395,6 +432,9 @@ async fn units_are_checked_periodically() {
 
 #[tokio::test]
 async fn unassigned_hat_is_stopped_each_time_it_starts() {
+    if !is_root("systemd") {
+        return;
+    }
     let test = WearTest::sleeping().await;
     let agent = test.setup_with("check = \"1h\"\n").start();
     agent.ready().await;
@@ -411,6 +451,9 @@ async fn unassigned_hat_is_stopped_each_time_it_starts() {
 
 #[tokio::test]
 async fn hat_does_not_start_without_its_files() {
+    if !is_root("systemd") {
+        return;
+    }
     let test = WearTest::sleeping().await;
     let agent = test.setup(test.bench.direct()).start();
     agent.ready().await;
@@ -429,6 +472,9 @@ async fn hat_does_not_start_without_its_files() {
 
 #[tokio::test]
 async fn restarted_bus_is_reconnected_and_hats_keep_running() {
+    if !is_root("systemd") {
+        return;
+    }
     let test = WearTest::sleeping().await;
     let agent = test.setup_with("check = \"1h\"\n").start();
     agent.ready().await;
@@ -447,6 +493,9 @@ async fn restarted_bus_is_reconnected_and_hats_keep_running() {
 
 #[tokio::test]
 async fn hat_that_cannot_start_does_not_delay_others() {
+    if !is_root("systemd") {
+        return;
+    }
     let test = WearTest::sleeping().await;
     // Sorts before the other hat.
     let masked = unique("a-masked");
@@ -488,6 +537,9 @@ async fn hat_that_cannot_start_does_not_delay_others() {
 
 #[tokio::test]
 async fn problems_of_one_hat_do_not_affect_others() {
+    if !is_root("systemd") {
+        return;
+    }
     let test = WearTest::sleeping().await;
     let stray = format!("hat@{}.target", unique("a-stray"));
     test.manager.unit(&stray, "[Unit]\nRefuseManualStop=yes\n");
@@ -512,6 +564,9 @@ async fn problems_of_one_hat_do_not_affect_others() {
 
 #[tokio::test]
 async fn planned_hat_waits_for_a_renewal_after_a_restart() {
+    if !is_root("systemd") {
+        return;
+    }
     let test = WearTest::sleeping().await;
     let proxy = test.bench.proxy();
     let mut setup = test.setup(test.bench.through(&proxy));

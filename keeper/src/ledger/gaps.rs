@@ -50,6 +50,6 @@ pub async fn follow(nats: &Nats, add: impl Fn(&Name, Entry) -> bool) -> Result<I
     };
     tokio::select! {
         ended = nats.follow_audit(hear) => ended,
-        () = to_ask.for_each_concurrent(None, |machine| close_gap(machine)) => bail!("the stream has ended"),
+        () = to_ask.for_each_concurrent(None, close_gap) => bail!("the stream has ended"),
     }
 }

@@ -1,9 +1,14 @@
 //! The validation modes, and the files that the flake renders.
 
+use hatrack_fixtures::is_root;
+
 use crate::{SIGN_ALL, site};
 
 #[tokio::test]
 async fn the_contract_is_checked_and_shows_in_the_metrics() {
+    if !is_root("systemd") {
+        return;
+    }
     let site = site("control-1").await;
     let (apply, keeper) = (site.start("apply").await, site.start("keep").await);
     let findings =
@@ -32,6 +37,9 @@ async fn the_contract_is_checked_and_shows_in_the_metrics() {
 
 #[tokio::test]
 async fn files_are_read_as_the_flake_renders_and_as_people_save_them() {
+    if !is_root("systemd") {
+        return;
+    }
     let site = site("control-1").await;
     for (text, file) in [("repair/ops", "a"), ("repair/keeper", "policy"), ("repair-connected/ops", "b")] {
         let json = std::fs::read(format!("{}/../tests/nix/texts/{text}.json", env!("CARGO_MANIFEST_DIR"))).unwrap();

@@ -1,5 +1,6 @@
 //! The operations that need the API server, with the real one and kubectl.
 
+use hatrack_fixtures::is_root;
 use hatrack_testbed::{ControlPlane, Options, Server, kubectl};
 
 use crate::site;
@@ -15,6 +16,9 @@ const OBJECTS: &str = r#"
 
 #[tokio::test]
 async fn held_requests_are_listed_with_the_proposals() {
+    if !is_root("systemd") {
+        return;
+    }
     let plane = ControlPlane::with_hatrack().await.unwrap();
     let site = site("control-1").await;
     let admin = site.with("KUBECONFIG", plane.kubeconfig_for(&plane.admin_identity().unwrap()).unwrap());
@@ -26,6 +30,9 @@ async fn held_requests_are_listed_with_the_proposals() {
 
 #[tokio::test]
 async fn drain_uncordon_and_token_act_verify_and_undo() {
+    if !is_root("systemd") {
+        return;
+    }
     let plane = ControlPlane::private(Options { audit: false, ..Options::default() }).await.unwrap();
     plane.install(concat!(env!("CARGO_MANIFEST_DIR"), "/../k8s/crds").as_ref()).await.unwrap();
     let (site, kubeconfig) = (site("control-1").await, plane.kubeconfig_for(&plane.admin_identity().unwrap()).unwrap());

@@ -1,6 +1,7 @@
 //! The ledger in plain git.
 
 use hatrack_fixtures::faketime::shifted;
+use hatrack_fixtures::is_root;
 use hatrack_site::{Site, playbook};
 use hatrack_testbed::Program;
 
@@ -25,6 +26,9 @@ async fn with_remote() -> Site {
 
 #[tokio::test]
 async fn no_change_of_the_ledger_goes_unnoticed() {
+    if !is_root("systemd") {
+        return;
+    }
     let site = with_remote().await;
     let (_apply, ledger) = (site.start("apply").await, site.start("ledger").await);
     site.ok("hatrack op ask restart:a --why honest --key ada").await;
@@ -60,6 +64,9 @@ async fn no_change_of_the_ledger_goes_unnoticed() {
 
 #[tokio::test]
 async fn a_lost_server_continues_the_history_of_its_remote() {
+    if !is_root("systemd") {
+        return;
+    }
     let site = with_remote().await;
     for argument in ["before", "after"] {
         site.ok("rm -rf journal.jsonl; [ ! -e ledger.git ] || mv ledger.git lost").await;
@@ -76,6 +83,9 @@ async fn a_lost_server_continues_the_history_of_its_remote() {
 
 #[tokio::test]
 async fn a_restored_disk_is_a_fork_and_a_ledger_that_lags_is_found() {
+    if !is_root("systemd") {
+        return;
+    }
     let site = with_remote().await;
     let (ledger, apply) = (site.start("ledger").await, site.start("apply").await);
     site.ok("hatrack op status; cp journal.jsonl backup; hatrack op ask restart:a --why x").await;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use async_nats::jetstream::{self, stream};
 use futures::StreamExt;
 use hatrack_fixtures::faketime::shifted;
+use hatrack_fixtures::is_root;
 use hatrack_ops::protocol::{Call, Query};
 use hatrack_ops::token::{Claims, Kind};
 use hatrack_site::{NatsServer, Site, until};
@@ -53,6 +54,9 @@ async fn publish(server: &NatsServer, subject: &'static str, text: &str) -> bool
 
 #[tokio::test]
 async fn persons_pods_and_personas_reach_another_machine() {
+    if !is_root("systemd") {
+        return;
+    }
     let mut server = NatsServer::start().await;
     let (control, gpu) = pair(&server).await;
     let _programs = (control.start("apply").await, control.start("keep").await, gpu.start("apply").await);
@@ -76,6 +80,9 @@ async fn persons_pods_and_personas_reach_another_machine() {
 
 #[tokio::test]
 async fn a_request_waits_for_a_keeper_and_a_machine_that_are_down() {
+    if !is_root("systemd") {
+        return;
+    }
     let server = NatsServer::start().await;
     let (control, gpu) = pair(&server).await;
     let apply = gpu.start("apply").await;
@@ -91,6 +98,9 @@ async fn a_request_waits_for_a_keeper_and_a_machine_that_are_down() {
 
 #[tokio::test]
 async fn nothing_runs_twice_and_the_ledger_is_whole_whatever_is_killed() {
+    if !is_root("systemd") {
+        return;
+    }
     let seed = std::env::var("HATRACK_SEED").map_or_else(|_| fastrand::u64(..), |seed| seed.parse().unwrap());
     println!("HATRACK_SEED={seed}");
     let mut random = fastrand::Rng::with_seed(seed);
@@ -137,6 +147,9 @@ async fn nothing_runs_twice_and_the_ledger_is_whole_whatever_is_killed() {
 
 #[tokio::test]
 async fn the_ledger_fetches_what_the_stream_has_lost_and_drops_forgeries() {
+    if !is_root("systemd") {
+        return;
+    }
     let server = NatsServer::start().await;
     let (control, gpu) = pair(&server).await;
     let _apply = gpu.start("apply").await;
@@ -154,6 +167,9 @@ async fn the_ledger_fetches_what_the_stream_has_lost_and_drops_forgeries() {
 
 #[tokio::test]
 async fn keepers_take_turns_at_disruptive_operations() {
+    if !is_root("systemd") {
+        return;
+    }
     let server = NatsServer::start().await;
     let (one, two) = (connected("control-1", &server).await, connected("control-2", &server).await);
     let mut programs = Vec::new();
@@ -177,6 +193,9 @@ async fn keepers_take_turns_at_disruptive_operations() {
 
 #[tokio::test]
 async fn a_stream_with_another_retention_is_refused_until_it_is_deleted() {
+    if !is_root("systemd") {
+        return;
+    }
     let server = NatsServer::start().await;
     let (site, jetstream) = (connected("control-1", &server).await, jetstream(&server).await);
     let wrong =
@@ -192,6 +211,9 @@ async fn a_stream_with_another_retention_is_refused_until_it_is_deleted() {
 
 #[tokio::test]
 async fn an_asker_chooses_neither_the_subject_of_the_reply_nor_what_a_person_signs() {
+    if !is_root("systemd") {
+        return;
+    }
     let server = NatsServer::start().await;
     let (control, gpu) = pair(&server).await;
     control.policy(&format!("{SIGN_ALL}while = 'api-away'"));
@@ -214,6 +236,9 @@ async fn an_asker_chooses_neither_the_subject_of_the_reply_nor_what_a_person_sig
 
 #[tokio::test]
 async fn nats_server_cannot_choose_what_a_person_signs() {
+    if !is_root("systemd") {
+        return;
+    }
     let server = NatsServer::start().await;
     let (control, gpu) = pair(&server).await;
     let (apply, _keeper) = (gpu.start("apply").await, control.start("keep").await);
@@ -245,6 +270,9 @@ async fn nats_server_cannot_choose_what_a_person_signs() {
 
 #[tokio::test]
 async fn line_that_cannot_be_placed_holds_back_only_its_machine() {
+    if !is_root("systemd") {
+        return;
+    }
     let server = NatsServer::start().await;
     let ((control, gpu), off) = (pair(&server).await, connected("pi-1", &server).await);
     let (_apply, apply) = (control.start("apply").await, off.start("apply").await);

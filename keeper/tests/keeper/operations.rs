@@ -3,12 +3,16 @@
 use std::os::unix::fs::symlink;
 use std::path::PathBuf;
 
+use hatrack_fixtures::is_root;
 use hatrack_testbed::{ControlPlane, Options, kubectl};
 
 use crate::{SIGN_ALL, site};
 
 #[tokio::test]
 async fn reboot_leaves_etcd_its_majority() {
+    if !is_root("systemd") {
+        return;
+    }
     let plane = ControlPlane::private(Options { audit: false, ..Options::default() }).await.unwrap();
     let site = site("control-1").await;
     symlink(kubectl().unwrap(), site.path("bin/kubectl")).unwrap();
@@ -58,6 +62,9 @@ async fn reboot_leaves_etcd_its_majority() {
 
 #[tokio::test]
 async fn another_name_of_a_unit_does_not_get_past_require_manual() {
+    if !is_root("systemd") {
+        return;
+    }
     let site = site("control-1").await;
     site.manager.unit("k3s.service", "[Service]\nExecStart=/bin/sleep infinity\n");
     let file = PathBuf::from(site.manager.property("k3s.service", "FragmentPath"));

@@ -1,6 +1,7 @@
 //! hatrack-apply and systemd.
 
 use hatrack_fixtures::faketime::shifted;
+use hatrack_fixtures::is_root;
 use hatrack_ops::protocol::{Call, Query};
 use hatrack_ops::values::Scope;
 use hatrack_testbed::Program;
@@ -12,6 +13,9 @@ use crate::site;
 
 #[tokio::test]
 async fn each_outcome_comes_with_the_words_of_its_unit() {
+    if !is_root("systemd") {
+        return;
+    }
     let site = site("control-1").await;
     let apply = site.start("apply").await;
     site.says("hatrack op ask restart:a-b/c@d:e.f --why x", 0, "ordered by root").await;
@@ -35,6 +39,9 @@ async fn each_outcome_comes_with_the_words_of_its_unit() {
 
 #[tokio::test]
 async fn an_operation_outlives_the_program_that_started_it() {
+    if !is_root("systemd") {
+        return;
+    }
     let site = site("control-1").await;
     let apply = site.start("apply").await;
     site.says("hatrack op ask restart:wait1 --why x --no-wait --key ada", 0, "Started as").await;
@@ -60,6 +67,9 @@ async fn an_operation_outlives_the_program_that_started_it() {
 /// The other way round, a crash in between would let the order start again.
 #[tokio::test]
 async fn a_unit_starts_only_after_its_line_is_written() {
+    if !is_root("systemd") {
+        return;
+    }
     let site = site("control-1").await;
     let apply = Program::start(&mut site.command("trap '' XFSZ; exec hatrack-keeper --log-format json apply"));
     apply.says("taking ").await;
@@ -74,6 +84,9 @@ async fn a_unit_starts_only_after_its_line_is_written() {
 
 #[tokio::test]
 async fn a_run_by_hand_is_not_taken_for_that_of_an_order() {
+    if !is_root("systemd") {
+        return;
+    }
     let site = site("control-1").await;
     let _apply = site.start("apply").await;
     site.manager.run(&["start", "hatrack-op-restart@a.service"]);
@@ -85,6 +98,9 @@ async fn a_run_by_hand_is_not_taken_for_that_of_an_order() {
 
 #[tokio::test]
 async fn a_journal_that_is_changed_in_use_or_foreign_is_not_opened() {
+    if !is_root("systemd") {
+        return;
+    }
     let site = site("control-1").await;
     let apply = site.start("apply").await;
     site.ok("hatrack op ask restart:a --why honest; cp journal.jsonl whole").await;
@@ -100,6 +116,9 @@ async fn a_journal_that_is_changed_in_use_or_foreign_is_not_opened() {
 
 #[tokio::test]
 async fn one_user_cannot_crowd_out_another() {
+    if !is_root("systemd") {
+        return;
+    }
     let site = site("control-1").await;
     let _apply = site.start("apply").await;
     let path = site.path("order");

@@ -1,5 +1,6 @@
 //! A NATS server with TLS and credentials, whose users have the permissions that the manual lists.
 
+use hatrack_fixtures::is_root;
 use hatrack_site::{Account, NatsServer, Site};
 
 use crate::ledger::has_journal;
@@ -29,6 +30,9 @@ fn admit(site: &Site, machine: &str, account: &Account, users: &[&str]) {
 
 #[tokio::test]
 async fn documented_permissions_are_enough_and_allow_no_purge_or_forged_line() {
+    if !is_root("systemd") {
+        return;
+    }
     let ((account, configuration), desk) = (Account::with_configuration(), site("desk").await);
     let server = NatsServer::with_tls(&configuration).await;
     let (control, gpu) = pair(&server).await;
@@ -73,6 +77,9 @@ async fn documented_permissions_are_enough_and_allow_no_purge_or_forged_line() {
 
 #[tokio::test]
 async fn missing_permission_is_named_in_the_warning() {
+    if !is_root("systemd") {
+        return;
+    }
     let ((account, configuration), site) = (Account::with_configuration(), site("gpu-1").await);
     let server = NatsServer::with_tls(&configuration).await;
     site.configure(&format!(

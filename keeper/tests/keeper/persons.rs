@@ -2,6 +2,7 @@
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use hatrack_fixtures::is_root;
 use hatrack_ops::ssh_wire::string;
 use hatrack_site::{Desk, playbook};
 
@@ -9,6 +10,9 @@ use crate::site;
 
 #[tokio::test]
 async fn a_person_is_let_in_repairs_and_is_off_boarded() {
+    if !is_root("systemd") {
+        return;
+    }
     let site = site("control-1").await;
     let (desk, without) = (Desk::of(&site).await, site.read("ops.toml"));
     let [make, add, status] = playbook("Let a person in");
@@ -43,6 +47,9 @@ async fn a_person_is_let_in_repairs_and_is_off_boarded() {
 
 #[tokio::test]
 async fn held_requests_are_decided_while_the_keeper_is_stopped() {
+    if !is_root("systemd") {
+        return;
+    }
     let site = site("control-1").await;
     let (_apply, keeper, desk) = (site.start("apply").await, site.start("keep").await, Desk::of(&site).await);
     let words = "$(touch pwned); \"Done\" -- größer";
@@ -70,6 +77,9 @@ async fn held_requests_are_decided_while_the_keeper_is_stopped() {
 
 #[tokio::test]
 async fn a_stop_by_ssh_has_the_operation_undone_even_if_it_cannot_be_stored() {
+    if !is_root("systemd") {
+        return;
+    }
     let site = site("control-1").await;
     let (_apply, desk) = (site.start("apply").await, Desk::of(&site).await);
     site.manager.unit("hatrack-apply.service", "[Service]\nExecStart=/bin/true\n");
@@ -86,6 +96,9 @@ async fn a_stop_by_ssh_has_the_operation_undone_even_if_it_cannot_be_stored() {
 
 #[tokio::test]
 async fn no_order_is_signed_for_a_machine_of_another_workspace() {
+    if !is_root("systemd") {
+        return;
+    }
     let site = site("gpu-1").await;
     let (_apply, _keeper, desk) = (site.start("apply").await, site.start("keep").await, Desk::of(&site).await);
     let ask = "hatrack op ask restart:a --why x --on gpu-1 --key ../ada";
@@ -109,6 +122,9 @@ async fn no_order_is_signed_for_a_machine_of_another_workspace() {
 
 #[tokio::test]
 async fn ssh_agent_is_not_forwarded_to_the_machine() {
+    if !is_root("systemd") {
+        return;
+    }
     let site = site("control-1").await;
     let (_apply, desk) = (site.start("apply").await, Desk::of(&site).await);
     desk.ok("echo ForwardAgent yes >>ssh_config; ssh-add ../ada").await;
@@ -130,6 +146,9 @@ fn security_key() -> String {
 
 #[tokio::test]
 async fn keys_of_other_types_sign_nothing_and_are_not_in_the_way() {
+    if !is_root("systemd") {
+        return;
+    }
     let site = site("control-1").await;
     let (_apply, desk) = (site.start("apply").await, Desk::of(&site).await);
     std::fs::write(site.path("desk/sk"), security_key()).unwrap();
@@ -151,6 +170,9 @@ async fn keys_of_other_types_sign_nothing_and_are_not_in_the_way() {
 
 #[tokio::test]
 async fn a_stop_ends_the_units_and_voids_the_orders_from_before_it() {
+    if !is_root("systemd") {
+        return;
+    }
     let site = site("control-1").await;
     let (_apply, desk) = (site.start("apply").await, Desk::of(&site).await);
     let units = ["hatrack-keeper.service", "hatrack-persona-otto.service", "hatrack-wake-otto.service"];

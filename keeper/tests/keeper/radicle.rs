@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::process::Command;
 
+use hatrack_fixtures::is_root;
 use hatrack_site::{Shell, playbook};
 use hatrack_testbed::{Program, cached};
 
@@ -37,6 +38,9 @@ async fn node(shell: &Shell, options: &str) -> Program {
 #[tokio::test]
 #[ignore = "builds Radicle, which takes many minutes: `make ignored` runs it"]
 async fn the_ledger_is_replicated_between_two_nodes() {
+    if !is_root("systemd") {
+        return;
+    }
     let (programs, site) = (programs(), site("control-1").await);
     site.ok(&format!("ln -s '{}'/* bin", programs.display())).await;
     let (_apply, ledger) = (site.start("apply").await, site.start("ledger").await);

@@ -1,5 +1,6 @@
 //! Today's programs continue on a machine that a release has repaired.
 
+use hatrack_fixtures::is_root;
 use hatrack_fixtures::released::{self, Release, facts, must_have};
 use hatrack_site::Site;
 use serde_json::Value;
@@ -29,6 +30,9 @@ async fn answer(site: &Site, line: &str, filter: &str) -> Value {
 
 #[tokio::test]
 async fn journal_and_ledger_of_a_release_are_continued() {
+    if !is_root("systemd") {
+        return;
+    }
     for release in released::with("repair") {
         let site = upgraded(release).await;
         let old = release.text("repair/journal.jsonl");

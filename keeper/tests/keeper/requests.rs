@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, Mutex};
 
+use hatrack_fixtures::is_root;
 use hatrack_ops::protocol::{Call, Reply};
 use hatrack_ops::token::{Claims, Kind};
 use hatrack_service::endpoints::{self, Endpoints};
@@ -12,6 +13,9 @@ use crate::{SIGN_ALL, site};
 
 #[tokio::test]
 async fn the_keeper_signs_by_its_policy_and_holds_the_rest() {
+    if !is_root("systemd") {
+        return;
+    }
     let site = site("control-1").await;
     site.policy(&format!("{SIGN_ALL}[[require-manual]]\nscopes = ['restart:sshd*']"));
     let _programs = (site.start("apply").await, site.start("keep").await);
@@ -43,6 +47,9 @@ async fn the_keeper_signs_by_its_policy_and_holds_the_rest() {
 
 #[tokio::test]
 async fn the_keeper_refuses_strangers_floods_and_a_wrong_key() {
+    if !is_root("systemd") {
+        return;
+    }
     let site = site("control-1").await;
     site.configure("personas.otto.user = 'another'\nkeeper.requests-per-minute = 1");
     let _programs = (site.start("apply").await, site.start("keep").await);
@@ -65,6 +72,9 @@ async fn the_keeper_refuses_strangers_floods_and_a_wrong_key() {
 
 #[tokio::test]
 async fn requests_that_others_send_again_do_not_lock_their_asker_out() {
+    if !is_root("systemd") {
+        return;
+    }
     let site = site("control-1").await;
     site.configure("keeper.requests-per-minute = 1");
     let (_apply, keeper) = (site.start("apply").await, site.start("keep").await);
@@ -103,6 +113,9 @@ impl Endpoints for Agent {
 
 #[tokio::test]
 async fn a_condition_that_is_unmet_or_unknown_signs_nothing() {
+    if !is_root("systemd") {
+        return;
+    }
     let site = site("control-1").await;
     let agent = Arc::new(Agent(Mutex::default()));
     let listener = endpoints::listen(([127, 0, 0, 1], 0).into()).await.unwrap();

@@ -2,6 +2,8 @@
 
 use std::process::Command;
 
+use hatrack_fixtures::is_root;
+
 /// A hub at port 1, with a phone at its port 2, at SuperSpeed. The buses are 9 and 10. Bus 11 is that of a board, with a phone at port 1.
 const SYSFS: &str = "mount -t tmpfs none /sys
     mkdir -p /sys/bus/usb/devices /sys/devices/0000:00:14.0 && cd /sys/devices/0000:00:14.0
@@ -18,6 +20,9 @@ const SYSFS: &str = "mount -t tmpfs none /sys
 
 #[test]
 fn both_halves_of_a_socket_are_switched_and_no_hub() {
+    if !is_root("a mount namespace") {
+        return;
+    }
     for (slot, expected) in [
         ("0000:00:14.0/1.2", "status 0\n10-1-port2\n9-1-port2\n"),
         ("0000:00:14.0/1", "holds a hub: name the port of one device\nstatus 75\n"),

@@ -4,7 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::missing_panics_doc, reason = "a helper of a test fails the test")]
 
 use std::fs;
-use std::os::unix::fs::{PermissionsExt, symlink};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -28,6 +28,8 @@ pub struct Manager {
 impl Manager {
     /// Starts one, and waits until it answers.
     pub async fn start() -> Self {
+        let is_root = fs::metadata("/proc/self").unwrap().uid() == 0;
+        assert!(is_root, "systemd needs root: skip this test with `hatrack_fixtures::is_root`");
         let folder = tempfile::Builder::new().prefix("hatrack-manager").tempdir().unwrap().keep();
         fs::create_dir_all(folder.join("config/systemd/user")).unwrap();
         fs::create_dir(folder.join("run")).unwrap();
