@@ -152,7 +152,11 @@ fn retention_decides_about_the_claim(lab: &Lab) {
     for claim in ["pvc kept", "pvc foreign", "pvc spared"] {
         assert!(admin.get(claim)["metadata"]["deletionTimestamp"].is_null());
     }
+    // Only the controller may write the status, and kubectl reads it first.
+    admin.does("kubectl create rolebinding reader --role reader --serviceaccount society-system:hatrack-workloads");
+    admin.does("kubectl create role reader --verb get --resource memories.society.zeta.io/status");
     let controller = "--as system:serviceaccount:society-system:hatrack-workloads";
+    admin.until(&format!("kubectl get memory spared --subresource status {controller}"), "Composting");
     let long_ago = json!({"status": {"compostingSince": "2020-01-01T00:00:00Z"}});
     admin.merge(&format!("memory spared --subresource status {controller}"), long_ago);
     admin.until("kubectl get pvc spared", "NotFound");
