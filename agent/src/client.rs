@@ -10,14 +10,15 @@ pub mod outcome;
 pub mod requests;
 mod trust;
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use hatrack_client::{Credentials, Source};
+use hatrack_client::{Credentials, Decoded, Source};
 use http::{HeaderMap, Method, header};
 use http_body_util::{BodyExt, Limited};
 use jiff::Timestamp;
 use jiff::fmt::rfc2822::DateTimeParser;
+use kube::Resource;
 use kube::client::Body;
 use kube::config::Kubeconfig;
 use serde::de::DeserializeOwned;
@@ -30,6 +31,7 @@ use self::outcome::Failure;
 use self::requests::Requests;
 use crate::clock::{Clock, since_boot};
 use crate::config;
+use crate::log::FailureLog;
 
 /// The agent's name in `metadata.managedFields`.
 pub const FIELD_MANAGER: &str = "hatrack-agent";
@@ -42,7 +44,13 @@ pub struct ApiServer {
     clock: Arc<Clock>,
     requests: Requests,
     renewals: watch::Sender<u64>,
+    flaws: Mutex<FailureLog>,
 }
+
+/// A kind that the agent reads.
+pub trait Object: Resource<DynamicType = ()> + DeserializeOwned {}
+
+impl<K: Resource<DynamicType = ()> + DeserializeOwned> Object for K {}
 
 /// How a request writes an object.
 #[derive(Debug, Clone, Copy)]
@@ -69,15 +77,15 @@ impl ApiServer {
 
     fn of(source: Source, timeout: Duration, clock: Arc<Clock>, requests: Requests) -> Self {
         let credentials = credentials::new(source, Arc::clone(&clock));
-        Self { credentials, timeout, clock, requests, renewals: watch::Sender::default() }
+        Self { credentials, timeout, clock, requests, renewals: watch::Sender::default(), flaws: Mutex::default() }
     }
 
     /// Creates an object in a collection.
-    pub async fn create<T: DeserializeOwned>(&self, path: &str, object: &Value) -> Result<T, Failure> {
+    pub async fn create<T: Object>(&self, path: &str, object: &Value) -> Result<T, Failure> {
         let request = http::Request::post(format!("{path}?fieldManager={FIELD_MANAGER}&fieldValidation=Strict"))
             .header(header::CONTENT_TYPE, "application/json")
             .body(Body::from(object.to_string().into_bytes()))?;
-        self.counted("create", self.json(request)).await
+        self.readable(self.counted("create", self.json(request)).await?)
     }
 
     /// Announces new credentials to [`Self::new_credentials`].
@@ -90,14 +98,29 @@ impl ApiServer {
         _ = self.renewals.subscribe().changed().await;
     }
 
-    /// Reads an object or a list.
-    pub async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
+    /// The part of an object that can be read. The agent keeps its Lease and its other hats, and its next write mends its own fields.
+    /// A hat whose entry cannot be read is missing, so it ends.
+    pub fn readable<T>(&self, object: Decoded<T>) -> Result<T, Failure> {
+        if let Some(flaw) = object.flaw() {
+            let (mut flaws, hint) = (self.flaws.lock().unwrap_or_else(PoisonError::into_inner), flaw.remedy());
+            flaws.log("ignoring a part of an object", flaw, Some(&format!("run `{hint}`")));
+        }
+        object.or_rest().map_err(Failure::Unreadable)
+    }
+
+    /// Reads an object.
+    pub async fn get<T: Object>(&self, path: &str) -> Result<T, Failure> {
+        self.readable(self.read(path).await?)
+    }
+
+    /// Reads any answer, such as a list.
+    pub async fn read<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
         let request = http::Request::get(path).body(Body::empty())?;
         self.counted("get", self.json(request)).await
     }
 
     /// Writes an object and returns the API server's new version of it.
-    pub async fn write<T: DeserializeOwned>(&self, how: Write, path: &str, object: &Value) -> Result<T, Failure> {
+    pub async fn write<T: Object>(&self, how: Write, path: &str, object: &Value) -> Result<T, Failure> {
         let (verb, method, content_type, validation) = match how {
             // An apply refuses unknown fields in any case. Validation would parse it a second time, to find duplicate keys.
             Write::Apply => ("apply", Method::PATCH, "application/apply-patch+yaml", "Ignore"),
@@ -109,7 +132,7 @@ impl ApiServer {
             .uri(format!("{path}?fieldManager={FIELD_MANAGER}&fieldValidation={validation}"))
             .header(header::CONTENT_TYPE, content_type)
             .body(Body::from(object.to_string().into_bytes()))?;
-        self.counted(verb, self.json(request)).await
+        self.readable(self.counted(verb, self.json(request)).await?)
     }
 
     /// Opens a watch.

@@ -154,7 +154,7 @@ impl LeaseRenewer {
             }
         };
         let fence = fence(&written);
-        self.cached = CachedLease::Present(Box::new(without_managers(written)));
+        self.cached = CachedLease::Present(Box::new(written));
         Ok(Renewal { sent, fence })
     }
 
@@ -247,7 +247,7 @@ async fn holder(inputs: &mut Inputs) -> String {
 
 async fn read(server: &ApiServer, path: &str) -> Result<CachedLease, Failure> {
     match server.get(path).await {
-        Ok(lease) => Ok(CachedLease::Present(Box::new(without_managers(lease)))),
+        Ok(lease) => Ok(CachedLease::Present(Box::new(lease))),
         Err(Failure::NotFound { kind, .. }) if kind != "namespaces" => Ok(CachedLease::Absent),
         Err(failure) => Err(failure),
     }
@@ -255,10 +255,4 @@ async fn read(server: &ApiServer, path: &str) -> Result<CachedLease, Failure> {
 
 fn fence(lease: &NodeLease) -> i32 {
     lease.spec.as_ref().and_then(|spec| spec.lease_transitions).unwrap_or_default()
-}
-
-/// A PUT without managed fields leaves them to the API server.
-fn without_managers(mut lease: NodeLease) -> NodeLease {
-    lease.metadata.managed_fields = None;
-    lease
 }

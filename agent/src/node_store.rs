@@ -50,8 +50,7 @@ impl NodeStore {
     }
 
     /// Stores a version unless a newer one is known.
-    pub fn update(&self, mut node: ClusterNode) {
-        node.metadata.managed_fields = None;
+    pub fn update(&self, node: ClusterNode) {
         let version = resource_version(&node);
         self.0.send_if_modified(|cached| {
             let is_newer = cached.version().is_none_or(|known| version > known);
@@ -77,10 +76,7 @@ impl NodeStore {
     /// Replaces whatever is known, even by an older version.
     fn reset(&self, node: Option<ClusterNode>, version: u64) {
         self.0.send_replace(match node {
-            Some(mut node) => {
-                node.metadata.managed_fields = None;
-                CachedNode::Present(Arc::new(node))
-            }
+            Some(node) => CachedNode::Present(Arc::new(node)),
             None => CachedNode::Absent { version },
         });
     }

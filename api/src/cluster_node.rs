@@ -45,6 +45,8 @@ pub mod ready {
     pub const FENCED: &str = "Fenced";
     /// Unknown: the node has never had a Lease.
     pub const NO_LEASE: &str = "NoLease";
+    /// Unknown: the node renews its Lease, but the operator cannot read all of its ClusterNode.
+    pub const UNREADABLE: &str = "Unreadable";
 }
 
 /// Maximum length of a ClusterNode's name. `society:node:<name>` must fit into an X.509 common name of 64 bytes (RFC 5280, `ub-common-name`).

@@ -3,7 +3,7 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::hat::Authority;
 
@@ -113,8 +113,13 @@ pub struct HatBindingSpec {
     pub verdicts: Vec<Verdict>,
 
     /// Time of the request by the requester's clock. It is only informational. The queue is ordered by `metadata.creationTimestamp`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "informational_time")]
     pub requested_at: Option<Time>,
+}
+
+/// No rule reads such a time, so one that cannot be parsed counts as absent. Otherwise a co-signer could make the binding unreadable for good.
+fn informational_time<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Time>, D::Error> {
+    Ok(Option::<String>::deserialize(deserializer)?.and_then(|text| text.parse().ok()).map(Time))
 }
 
 /// The wearer of a hat.
@@ -164,7 +169,7 @@ pub struct Cosignature {
     #[schemars(length(min = 12, max = 512), regex(pattern = SPIFFE_ID_PATTERN))]
     pub spiffe_id: String,
     /// Time of the co-signature by the co-signer's clock.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "informational_time")]
     pub signed_at: Option<Time>,
     /// Evidence from the co-signer. hatrack stores and shows it, and does not check it.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -33,7 +33,7 @@ const DECIMAL_UNITS: [(&str, i32); 9] =
 /// assert_eq!(to_whole(&Quantity("1.5Gi".to_owned())), Some(1_610_612_736));
 /// assert_eq!(to_whole(&Quantity("1500m".to_owned())), Some(2));
 /// assert_eq!(to_whole(&Quantity("2e3".to_owned())), Some(2000));
-/// for none in ["", "Gi", "-1", "1.2.3", "1Zi", "9e99", "1e"] {
+/// for none in ["", "Gi", "-1", "1.2.3", "1Zi", "9e99", "1e", "1e-2147483648"] {
 ///     assert_eq!(to_whole(&Quantity(none.to_owned())), None, "{none}");
 /// }
 /// ```
@@ -63,5 +63,5 @@ fn unit(suffix: &str) -> Option<(u128, i32)> {
         return Some((1, *power));
     }
     let exponent: i32 = suffix.strip_prefix(['e', 'E'])?.parse().ok()?;
-    (exponent.abs() <= 30).then_some((1, exponent))
+    (exponent.unsigned_abs() <= 30).then_some((1, exponent))
 }

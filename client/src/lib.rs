@@ -1,7 +1,9 @@
-//! Connection to the API server, shared by the programs.
+//! Connection to the API server, shared by the programs. Its clients never parse `managedFields`.
 
 mod credentials;
+mod decoded;
 pub mod kubeconfig;
+mod managed_fields;
 
 use std::time::Duration;
 
@@ -10,9 +12,11 @@ use hyper_util::client::legacy::connect::{Connect, HttpConnector};
 use hyper_util::rt::TokioExecutor;
 use kube::Client;
 use kube::client::{Body, ClientBuilder, ConfigExt};
+use tower::util::MapResponseLayer;
 use tower::{BoxError, ServiceBuilder};
 
 pub use self::credentials::{Credentials, CredentialsError, Source};
+pub use self::decoded::{Decoded, Flaw, Unreadable};
 
 /// Shorter than the idle timeout of the API server, longer than the time between two renewals of a Lease.
 const IDLE_TIMEOUT: Duration = Duration::from_mins(1);
@@ -50,6 +54,15 @@ where
         .layer(config.base_uri_layer())
         .option_layer(config.auth_layer()?)
         .map_err(BoxError::from)
+        .map_response(managed_fields::remove)
         .service(http);
     Ok(ClientBuilder::new(service, "default").build())
+}
+
+/// A client with kube's own connection, which has the proxy, the timeouts and the retries of `config`.
+///
+/// # Errors
+/// When the credentials in `config` are invalid.
+pub fn connect_as_configured(config: kube::Config) -> kube::Result<Client> {
+    Ok(ClientBuilder::try_from(config)?.with_layer(&MapResponseLayer::new(managed_fields::remove)).build())
 }

@@ -1,24 +1,28 @@
 //! What the cluster says about its machines, and cordons.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use hatrack_api::cluster_node::{Class, HealthState, WornState, condition};
+use hatrack_api::cluster_node::{Class, HealthState, WornState, condition, ready};
 use hatrack_api::{ClusterNode, SYSTEM_NAMESPACE};
-use hatrack_client::kubeconfig;
+use hatrack_client::{Decoded, Flaw, kubeconfig};
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{Node, Pod};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::api::{ListParams, Patch, PatchParams};
+use kube::core::PartialObjectMeta;
 use kube::{Api, Client, Resource, ResourceExt as _};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
-use crate::hint::WithHint as _;
+use crate::hint::{WithHint as _, refusal};
 use crate::process::within;
+use crate::terminal::say;
 
 /// Marks the cordons of an update, so that a later run can lift them and leaves those of people.
 const CORDON_MARK: &str = "society.zeta.io/cordoned-by-update";
@@ -76,7 +80,7 @@ impl Member {
             (is_cordoned == Some(true)).then_some(Cordon::OfPerson)
         };
         Some(Self {
-            is_ready: status.conditions.iter().flatten().any(|it| it.type_ == condition::READY && it.status == "True"),
+            is_ready: status.conditions.iter().flatten().any(is_alive),
             is_control_plane: machine.spec.class == Class::ControlPlane,
             boot: identity.boot_id.clone(),
             renewed: lease.and_then(|lease| Some(lease.spec.as_ref()?.renew_time.as_ref()?.0)),
@@ -101,34 +105,39 @@ impl Member {
     }
 }
 
+/// A machine whose ClusterNode the operator cannot read renews its Lease, so it must be neither erased nor switched off unasked.
+fn is_alive(found: &Condition) -> bool {
+    found.type_ == condition::READY && (found.status == "True" || found.reason == ready::UNREADABLE)
+}
+
 fn is_marked(object: &impl Resource) -> bool {
     object.annotations().contains_key(CORDON_MARK)
 }
 
-pub struct Cluster(Client);
+pub struct Cluster {
+    client: Client,
+    /// The objects that cannot be read and that were named.
+    named: Mutex<BTreeSet<String>>,
+}
 
 impl Cluster {
     pub async fn connect() -> Result<Self> {
         let config = async { kubeconfig::load(kubeconfig::read_default()?, None).await }.await;
         let config = config.or_else(|error| kube::Config::incluster().map_err(|_| error));
         let config = config.context("no cluster is configured").hint(ACCESS_HINT)?;
-        Ok(Self(
-            Client::try_from(config)
-                .map_err(kubeconfig::without_secrets)
-                .context("cannot use the kubeconfig")
-                .hint(ACCESS_HINT)?,
-        ))
+        let client = hatrack_client::connect_as_configured(config).map_err(kubeconfig::without_secrets);
+        Ok(Self { client: client.context("cannot use the kubeconfig").hint(ACCESS_HINT)?, named: Mutex::default() })
     }
 
     pub fn leases(&self) -> Api<Lease> {
-        Api::namespaced(self.0.clone(), SYSTEM_NAMESPACE)
+        Api::namespaced(self.client.clone(), SYSTEM_NAMESPACE)
     }
 
     pub async fn members(&self) -> Result<Members> {
         let (machines, nodes, leases) = tokio::try_join!(
-            by_name(Api::<ClusterNode>::all(self.0.clone())),
-            by_name(Api::<Node>::all(self.0.clone())),
-            by_name(self.leases()),
+            self.by_name::<ClusterNode>(Api::all(self.client.clone())),
+            self.by_name::<Node>(Api::all(self.client.clone())),
+            self.by_name::<Lease>(Api::namespaced(self.client.clone(), SYSTEM_NAMESPACE)),
         )
         .context("cannot ask the cluster")?;
         let member = |(name, machine): (&String, _)| {
@@ -139,30 +148,48 @@ impl Cluster {
 
     /// Keeps new hats and pods off a machine, or lifts that. A person's cordon stays as it is.
     pub async fn set_cordon(&self, name: &str, on: bool) -> Result<()> {
-        within(REQUEST_TIME, set_cordon(Api::<ClusterNode>::all(self.0.clone()), name, on)).await?;
-        within(REQUEST_TIME, set_cordon(Api::<Node>::all(self.0.clone()), name, on)).await
+        within(REQUEST_TIME, set_cordon::<ClusterNode>(Api::all(self.client.clone()), name, on)).await?;
+        within(REQUEST_TIME, set_cordon::<Node>(Api::all(self.client.clone()), name, on)).await
     }
 
     /// Whether a machine runs pods that a drain would evict.
     pub async fn has_pods(&self, name: &str) -> Result<bool> {
         let running =
             ListParams::default().fields(&format!("spec.nodeName={name},status.phase!=Succeeded,status.phase!=Failed"));
-        let pods = within(REQUEST_TIME, async { Ok(Api::<Pod>::all(self.0.clone()).list_metadata(&running).await?) });
+        let pods = within(REQUEST_TIME, async {
+            Ok(Api::<Decoded<PartialObjectMeta<Pod>>>::all(self.client.clone()).list(&running).await?)
+        });
         let stays = |kind: &str| kind == "DaemonSet" || kind == "Node";
         Ok(pods.await?.iter().any(|pod| !pod.owner_references().iter().any(|owner| stays(&owner.kind))))
     }
+
+    /// Objects that cannot be read are named once, and count with the rest of them.
+    async fn by_name<K>(&self, api: Api<Decoded<K>>) -> Result<BTreeMap<String, K>>
+    where
+        K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
+    {
+        let list = within(REQUEST_TIME, async { Ok(api.list(&ListParams::default()).await?) }).await?;
+        for object in &list {
+            if let Some(flaw) = object.flaw()
+                && self.named.lock().unwrap_or_else(PoisonError::into_inner).insert(object.uid().unwrap_or_default())
+            {
+                say(format!("warning: {}", flaw.with_remedy()));
+            }
+        }
+        list.into_iter().map(|object| Ok((object.name_any(), readable(object)?))).collect()
+    }
 }
 
-async fn by_name<K: Resource + Clone + Debug + DeserializeOwned>(api: Api<K>) -> Result<BTreeMap<String, K>> {
-    let list = within(REQUEST_TIME, async { Ok(api.list(&ListParams::default()).await?) }).await?;
-    Ok(list.into_iter().map(|object| (object.name_any(), object)).collect())
+/// The part of an object that can be read. A machine of which nothing is known must not look like one that is absent.
+pub fn readable<K>(object: Decoded<K>) -> Result<K> {
+    object.or_rest().map_err(|flaw: Flaw| refusal(&flaw, format!("run `{}`", flaw.remedy())))
 }
 
-async fn set_cordon<K>(api: Api<K>, name: &str, on: bool) -> Result<()>
+async fn set_cordon<K>(api: Api<Decoded<K>>, name: &str, on: bool) -> Result<()>
 where
-    K: Resource + Clone + Debug + Serialize + DeserializeOwned,
+    K: Resource<DynamicType = ()> + Clone + Debug + Serialize + DeserializeOwned,
 {
-    let Some(object) = api.get_opt(name).await? else { return Ok(()) };
+    let Some(object) = api.get_opt(name).await?.map(readable).transpose()? else { return Ok(()) };
     let is_due = if on { json!(object)["spec"]["unschedulable"] != true } else { is_marked(&object) };
     if is_due {
         let change = json!({

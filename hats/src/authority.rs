@@ -1,6 +1,7 @@
 //! Authority: the roles that a wearer gets.
 //!
-//! * Active has all rules of the hat. Warmup and Probation have only their reading verbs. Other phases have nothing.
+//! * Active has all rules of the hat. Warmup and Probation have only their reading verbs. Other phases have nothing, nor has a
+//!   binding that cannot be read.
 //! * Rules apply in the namespaces that the hat names, except system namespaces. If it names none, they apply in the whole cluster for a wearer with
 //!   a quorum (or the bootstrap exception), and in the binding's own namespace for all others.
 //! * No rule can be used to gain more authority. `*` as a verb stands for seven plain verbs; `escalate`, `bind`, `impersonate`, `approve` and `sign`
@@ -25,7 +26,7 @@ use crate::quorum;
 pub use crate::types::{Grant, Scope};
 use crate::world::{Id, World};
 
-const READING: [&str; 3] = ["get", "list", "watch"];
+pub(crate) const READING: [&str; 3] = ["get", "list", "watch"];
 /// The verbs that `*` stands for.
 const ALL_VERBS: [&str; 7] = ["create", "delete", "get", "list", "patch", "update", "watch"];
 /// Prefixes of verbs that give more authority. There are several `impersonate` verbs.
@@ -73,7 +74,7 @@ const KNOWN_RESOURCES: [(&str, &[&str]); 6] = [
 ];
 
 /// Nothing is granted in system namespaces.
-fn is_system(namespace: &str) -> bool {
+pub(crate) fn is_system(namespace: &str) -> bool {
     namespace == SYSTEM_NAMESPACE || namespace.starts_with("kube-")
 }
 
@@ -161,7 +162,8 @@ pub(crate) fn grants(world: &World, id: &Id, binding: &HatBinding) -> Vec<Grant>
     let (Some(hat), Some(subject)) = (world.hat(&binding.spec.hat), binding.service_account()) else {
         return vec![];
     };
-    let Some(authority) = effective(Some(hat), binding, status) else { return vec![] };
+    let authority = effective(Some(hat), binding, status).filter(|_| world.unreadable_binding(id).is_none());
+    let Some(authority) = authority else { return vec![] };
     let rules: Vec<PolicyRule> = authority.rules.into_iter().map(policy_rule).collect();
     let mut by_scope: BTreeMap<Scope, Vec<PolicyRule>> = BTreeMap::new();
     for scope in scopes(hat, binding, status) {

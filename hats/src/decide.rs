@@ -7,6 +7,7 @@
 //! age, gives authority, and updates statuses. It processes only the items in the work queue. Items that an action adds are processed in the same
 //! pass if their step is still ahead, else in the next.
 
+mod endings;
 mod nodes;
 mod retention;
 mod status;
@@ -24,6 +25,7 @@ use hatrack_api::{Hat, HatPolicySpec, HatSpec};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
+pub use self::endings::decide_endings;
 use crate::action::{Action, Plan};
 use crate::lifecycle::{Cause, complete};
 use crate::moment::Moment;
@@ -33,7 +35,7 @@ use crate::record::{record, throttled_name};
 use crate::request::{Limits, Request};
 use crate::throttles::admit;
 use crate::types::{Held, Rule, Rules};
-use crate::world::{Id, Name, NameTask, Outlook, Step, UidTask, WorkItem, World};
+use crate::world::{Id, Name, NameTask, ObjectKey, Outlook, Step, UidTask, WorkItem, World};
 use crate::{quorum, succession, supervision, throttles};
 
 /// Maximum number of passes. The next decision does the rest.
@@ -161,12 +163,13 @@ fn known<'a>(world: &'a World, binding: &HatBinding) -> Result<(&'a HatPolicySpe
 
 fn policy_of(world: &World) -> Result<&HatPolicySpec, Held> {
     let policy = world.policy.as_ref().map(|policy| &policy.spec);
-    policy.ok_or_else(|| Held::new(Rule::Policy, "there is no HatPolicy named default: create one"))
+    let why = || world.unreadable(&ObjectKey::Policy).unwrap_or("there is no HatPolicy named default: create one");
+    policy.ok_or_else(|| Held::new(Rule::Policy, why()))
 }
 
 fn hat_of<'a>(world: &'a World, name: &str) -> Result<&'a Hat, Held> {
-    let hat =
-        world.hat(name).ok_or_else(|| Held::new(Rule::HatExists, format!("there is no hat {name}: create it")))?;
+    let why = || world.unreadable_hat(name).unwrap_or_else(|| format!("there is no hat {name}: create it"));
+    let hat = world.hat(name).ok_or_else(|| Held::new(Rule::HatExists, why()))?;
     if hat.metadata.deletion_timestamp.is_some() {
         return Err(Held::new(Rule::HatExists, format!("the hat {name} is being deleted")));
     }
@@ -300,26 +303,31 @@ impl Decision {
 
     /// The transition that is due, if any. Final ones take precedence.
     fn due_transition(&mut self, id: &Id, binding: &HatBinding) -> Option<(Cause, String)> {
+        self.release_or_revocation(binding)
+            .or_else(|| self.loss_of_hat(binding))
+            .or_else(|| self.term_end(id, binding))
+            .or_else(|| self.loss(binding))
+            .or_else(|| self.quorum_change(id, binding))
+            .or_else(|| self.change_of_authority(id, binding))
+    }
+
+    fn release_or_revocation(&mut self, binding: &HatBinding) -> Option<(Cause, String)> {
         let current = supervision::current_verdict(binding, self.now.wall);
         if let Some(next) = current.next {
             self.wake_at(next);
         }
-        let worn = status_of(binding).phase.is_worn();
         if binding.metadata.deletion_timestamp.is_some() {
-            let was_worn = worn || status_of(binding).bound_at.is_some();
+            let was_worn = status_of(binding).phase.is_worn() || status_of(binding).bound_at.is_some();
             let cause = if was_worn { Cause::Released } else { Cause::Withdrawn };
             return Some((cause, "the binding was deleted".to_owned()));
         }
-        if let Some(verdict) = current.with(VerdictAction::Revoke) {
-            return Some((Cause::Revoked, text(verdict)));
-        }
-        if worn && self.world.hat(&binding.spec.hat).is_none() {
-            return Some((Cause::HatGone, format!("the hat {} was deleted", binding.spec.hat)));
-        }
-        self.term_end(id, binding)
-            .or_else(|| self.loss(binding))
-            .or_else(|| self.quorum_change(id, binding))
-            .or_else(|| self.change_of_authority(id, binding))
+        current.with(VerdictAction::Revoke).map(|verdict| (Cause::Revoked, text(verdict)))
+    }
+
+    fn loss_of_hat(&self, binding: &HatBinding) -> Option<(Cause, String)> {
+        let name = &binding.spec.hat;
+        let why = || self.world.unreadable_hat(name).unwrap_or_else(|| format!("the hat {name} was deleted"));
+        (status_of(binding).phase.is_worn() && self.world.hat(name).is_none()).then(|| (Cause::HatGone, why()))
     }
 
     fn term_end(&mut self, id: &Id, binding: &HatBinding) -> Option<(Cause, String)> {
@@ -332,6 +340,7 @@ impl Decision {
         let hat = self.world.hat(&binding.spec.hat);
         let is_renewable = status.phase == Phase::Active
             && self.world.policy.is_some()
+            && self.world.unreadable_binding(id).is_none()
             && hat.is_some_and(|hat| {
                 hat.metadata.deletion_timestamp.is_none() && succession::policy(hat) == SuccessionPolicy::Renew
             });
@@ -380,9 +389,12 @@ impl Decision {
         }
     }
 
-    /// The beginning and the end of a probation, and the end of the warmup.
+    /// The beginning and the end of a probation, and the end of the warmup. A binding is on probation while it cannot be read.
     fn change_of_authority(&mut self, id: &Id, binding: &HatBinding) -> Option<(Cause, String)> {
         let phase = status_of(binding).phase;
+        if let Some(why) = self.world.unreadable_binding(id) {
+            return matches!(phase, Phase::Warmup | Phase::Active).then(|| (Cause::Probation, why.to_owned()));
+        }
         let current = supervision::current_verdict(binding, self.now.wall);
         let probation = current.with(VerdictAction::Probation);
         match (phase, probation) {

@@ -16,7 +16,7 @@ pub enum Misfit {
     Cordoned,
     /// The API server rejects writes to its ClusterNode or Lease.
     SetAside,
-    /// Its Lease is not renewed.
+    /// Its Lease is not renewed, or its ClusterNode cannot be read.
     NotReady,
     /// It has not yet reported that it stopped a hat that was taken off.
     Stopping,

@@ -1,6 +1,7 @@
 //! The rules of hats: who may wear which hat, when, and on which node. No I/O and no clock: the time is an argument.
 //!
 //! * [`decide`](decide()) returns the actions for a [`World`] at a [`Moment`]. The operator, dry runs and clusters in a folder all use it.
+//! * [`decide_endings`] and [`lapses`] take authority back without a complete [`World`].
 //! * [`batches`] says which of them can be carried out side by side.
 //! * [`World::apply`] applies an action after it was carried out.
 //! * [`throttles`] has the rules for requests, [`placement`] the choice of nodes, [`lifecycle`] the transitions.
@@ -14,6 +15,7 @@ pub mod conflicts;
 pub mod decide;
 pub mod explain;
 pub mod graph;
+pub mod lapses;
 pub mod lifecycle;
 mod moment;
 pub mod new_hats;
@@ -33,7 +35,8 @@ pub mod umwelts;
 pub mod world;
 
 pub use action::{Action, Plan, Uid};
-pub use decide::{decide, decide_at_most, decide_by, obstacles, why};
+pub use decide::{decide, decide_at_most, decide_by, decide_endings, obstacles, why};
 pub use moment::Moment;
 pub use periods::Periods;
+pub use types::Listed;
 pub use world::World;

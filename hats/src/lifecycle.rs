@@ -29,7 +29,7 @@ pub enum Cause {
     WarmedUp,
     /// The term ended, nobody waits, and the term starts again.
     Renewed,
-    /// The verdict `Probation` of a supervisor.
+    /// The verdict `Probation` of a supervisor, or a binding that cannot be read.
     Probation,
     /// The verdict `Restore` of a supervisor.
     Restored,
@@ -47,7 +47,7 @@ pub enum Cause {
     NodeLost,
     /// A device was gone or unusable for longer than its grace.
     DeviceLost,
-    /// The hat was deleted.
+    /// The hat was deleted, or cannot be read.
     HatGone,
 }
 

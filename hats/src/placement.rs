@@ -192,7 +192,7 @@ fn unavailable(node: &NodeView, binding: &Id, steady: Duration) -> Option<Misfit
         Some(Misfit::Cordoned)
     } else if node.is_set_aside() {
         Some(Misfit::SetAside)
-    } else if !node.is_ready(steady) {
+    } else if !node.is_ready(steady) || node.is_unreadable {
         Some(Misfit::NotReady)
     } else if node.wears_unassigned() || node.lists(binding) {
         Some(Misfit::Stopping)

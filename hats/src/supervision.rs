@@ -113,6 +113,9 @@ pub fn standing(binding: &HatBinding, now: Timestamp) -> CurrentVerdict<'_> {
 }
 
 pub(crate) fn no_probation(request: &Request<'_>) -> Result<(), Held> {
+    if let Some(why) = request.world.unreadable_binding(request.id) {
+        return Err(Held::new(Rule::Verdict, why));
+    }
     let current = current_verdict(request.binding, request.now);
     let Some(verdict) = current.with(VerdictAction::Probation) else { return Ok(()) };
     let why = verdict.reason.as_deref().map(|reason| format!(" ({reason})")).unwrap_or_default();

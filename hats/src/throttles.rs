@@ -108,8 +108,11 @@ fn max_bindings(request: &Request<'_>) -> Result<(), Held> {
     Err(Held::new(Rule::MaxBindings, message))
 }
 
-/// Counts from the wearer's last SwapOff of this hat, unless that was involuntary.
+/// Counts from the wearer's last SwapOff of this hat, unless that was involuntary. A record that cannot be read may be that SwapOff.
 fn cooldown(request: &Request<'_>) -> Result<(), Held> {
+    if let Some(why) = request.world.unreadable_record_of(&request.binding.spec.hat) {
+        return Err(Held::new(Rule::Cooldown, why));
+    }
     let seconds = request.limits().cooldown;
     let Some(off) = last_off(request) else { return Ok(()) };
     let until = seconds_after(off, seconds);

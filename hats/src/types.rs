@@ -39,6 +39,22 @@ impl Grant {
     }
 }
 
+/// The kinds of which a world has all objects. Of the others it has some, or none.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[allow(clippy::struct_excessive_bools, reason = "each kind is listed on its own")]
+pub struct Listed {
+    /// HatBindings.
+    pub bindings: bool,
+    /// Hats.
+    pub hats: bool,
+    /// The HatPolicy.
+    pub policy: bool,
+    /// ClusterNodes.
+    pub nodes: bool,
+    /// RoleBindings and ClusterRoleBindings.
+    pub grants: bool,
+}
+
 /// A rule that can hold a request or limit a wearer. Its name is the `throttleName` of the record and, capitalized, the reason of the condition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Rule {
@@ -50,7 +66,7 @@ pub enum Rule {
     Identity,
     /// The hat is in no cycle of `supervises`.
     SupervisorCycle,
-    /// No supervisor has put the request on probation.
+    /// No supervisor has put the request on probation, and the binding with its verdicts can be read.
     Verdict,
     /// Enough distinct identities other than the wearer have co-signed.
     Quorum,

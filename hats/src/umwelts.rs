@@ -8,7 +8,7 @@ use hatrack_api::umwelt::includes;
 
 use crate::request::Request;
 use crate::types::{Held, Rule};
-use crate::world::World;
+use crate::world::{ObjectKey, World};
 
 /// Why the wearer's Umwelt holds a request. Without a policy, another rule holds it.
 pub fn held(world: &World, binding: &HatBinding) -> Option<Held> {
@@ -21,12 +21,17 @@ pub fn held(world: &World, binding: &HatBinding) -> Option<Held> {
         format!(
             "it is unknown whether {agent} has an Umwelt: the operator may not list Agents and Umwelts; run `hatrack manifests agents/rbac | kubectl apply -f -`"
         )
+    } else if let Some(why) = world.unreadable(&ObjectKey::Agent(agent.clone())) {
+        why.to_owned()
     } else {
         let umwelt = world.ceilings.agents.get(&agent)?;
         match world.ceilings.affordances.get(umwelt) {
             Some(entries) if entries.iter().any(|entry| includes(entry, hat)) => return None,
             Some(_) => format!("the Umwelt {umwelt} of the agent {agent} does not afford the hat {hat}"),
-            None => format!("the Umwelt {umwelt} of the agent {agent} does not exist: create it"),
+            None => match world.unreadable(&ObjectKey::Umwelt(umwelt.clone())) {
+                Some(why) => why.to_owned(),
+                None => format!("the Umwelt {umwelt} of the agent {agent} does not exist: create it"),
+            },
         }
     };
     Some(Held::new(Rule::Identity, message))

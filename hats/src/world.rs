@@ -4,7 +4,8 @@
 //! decision tries its actions on a copy.
 //!
 //! Events can be repeated and late: objects with an older `resourceVersion` are ignored, and a deleted binding does not come back. Do not decide
-//! before every kind has been listed once, because a hat that is not listed yet looks like a deleted one.
+//! before every kind has been listed once, because a hat that is not listed yet looks like a deleted one. Until then,
+//! [`decide_endings`](crate::decide_endings) and [`lapses`](crate::lapses) take authority back.
 //!
 //! Each observation and each action (`observe`, `effects`) updates the indexes (`indexes`) and queues the work that it causes (`invalidation`,
 //! `work_queue`). A decision looks at nothing else.
@@ -21,6 +22,7 @@ mod node_index;
 mod observe;
 mod records;
 mod small_multimap;
+mod unreadable;
 mod work_queue;
 
 use std::sync::Arc;
@@ -41,6 +43,7 @@ pub(crate) use self::records::RecordName;
 use self::records::Records;
 pub use self::records::Tally;
 use self::small_multimap::SmallMultimap;
+pub use self::unreadable::ObjectKey;
 pub use self::work_queue::Outlook;
 pub(crate) use self::work_queue::{NameTask, QueueKey, Step, UidTask, WorkItem, WorkQueue};
 use crate::objects::{status_of, uid_of};
@@ -86,6 +89,8 @@ pub struct World {
     pub(crate) status_written: OrdMap<Id, Duration>,
     /// Bindings whose writes the API server rejects.
     set_aside: OrdSet<Id>,
+    /// Objects that cannot be read, each with a message for people.
+    unreadable: OrdMap<ObjectKey, Arc<str>>,
     pub(crate) periods: Periods,
     /// Deleted bindings, as a set and in order.
     gone: (OrdSet<Id>, Vector<Id>),
@@ -129,6 +134,7 @@ impl World {
             grants: self.grants.clone(),
             status_written: self.status_written.clone(),
             set_aside: self.set_aside.clone(),
+            unreadable: self.unreadable.clone(),
             gone: self.gone.clone(),
             ..world
         }

@@ -40,6 +40,14 @@ spec:
     - expression: request.operation != 'CREATE' || object.?spec.?leaseTransitions.orValue(0) == 0
       message: spec.leaseTransitions must be 0 in a node's new Lease
       reason: Forbidden
+    # The API server accepts times that its clients cannot parse. The agent keeps the acquireTime that it finds.
+    - expression: >-
+        request.operation == 'DELETE' || !has(object.spec) ||
+        ((!has(object.spec.renewTime) || string(object.spec.renewTime).matches('^(19|2[0-9])[0-9]{2}-')) &&
+        (!has(object.spec.acquireTime) || string(object.spec.acquireTime).matches('^(19|2[0-9])[0-9]{2}-') ||
+        (request.operation == 'UPDATE' && object.spec.?acquireTime == oldObject.?spec.?acquireTime)))
+      message: spec.renewTime and spec.acquireTime of a node's Lease must be between the years 1900 and 2999
+      reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use hatrack_client::CredentialsError;
+use hatrack_client::{CredentialsError, Flaw};
 use kube::core::Status;
 use kube::runtime::watcher;
 use tower::BoxError;
@@ -16,11 +16,16 @@ pub enum ApiError {
     /// The credentials are missing or invalid.
     #[error("there are no usable credentials")]
     Credentials(#[from] CredentialsError),
-    /// The connection failed, or the answer was invalid.
+    /// The connection failed.
     #[error("the API server cannot be reached")]
     Unreachable(#[source] BoxError),
     #[error("the API server did not answer within {0:?}")]
     Timeout(Duration),
+    #[error("failed to parse the answer of the API server")]
+    Unparsable(#[source] serde_json::Error),
+    /// The request depends on an object that cannot be read.
+    #[error("{}", .0.with_remedy())]
+    Unreadable(Flaw),
     /// A watch cannot start from this list.
     #[error("the list from the API server has no resourceVersion")]
     Versionless,
@@ -97,6 +102,8 @@ impl ApiError {
         match self {
             Self::Credentials(_) => Reason::Credentials,
             Self::Unreachable(_) | Self::Timeout(_) | Self::Versionless => Reason::Unreachable,
+            Self::Unparsable(_) => Reason::Server,
+            Self::Unreadable(_) => Reason::Invalid,
             Self::Refused(status) if status.is_already_exists() => Reason::AlreadyExists,
             Self::Refused(status) if status.message.contains(UNDECLARED) => Reason::UnknownField,
             Self::Refused(status) => Reason::of_status(status.code),
@@ -106,6 +113,13 @@ impl ApiError {
     /// Whether the same request will fail again until somebody changes something.
     pub fn is_permanent(&self) -> bool {
         matches!(self.reason(), Reason::Forbidden | Reason::Invalid | Reason::UnknownField | Reason::NotFound)
+            || self.is_too_large()
+    }
+
+    /// Whether the object has no room for the write. The API server passes the error of etcd on as one of its own.
+    fn is_too_large(&self) -> bool {
+        let says = |words: &&str| self.message().contains(words);
+        self.reason() == Reason::Server && ["too large", "larger than max"].iter().any(says)
     }
 
     /// Whether a webhook could not be called. This affects only the objects that it selects.
@@ -125,7 +139,12 @@ impl ApiError {
     pub fn message(&self) -> &str {
         match self {
             Self::Refused(status) => &status.message,
-            Self::Credentials(_) | Self::Unreachable(_) | Self::Timeout(_) | Self::Versionless => "",
+            Self::Credentials(_)
+            | Self::Unreachable(_)
+            | Self::Timeout(_)
+            | Self::Unparsable(_)
+            | Self::Unreadable(_)
+            | Self::Versionless => "",
         }
     }
 
@@ -163,6 +182,7 @@ impl From<kube::Error> for ApiError {
                 Ok(failure) => *failure,
                 Err(cause) => Self::Unreachable(cause),
             },
+            kube::Error::SerdeError(error) => Self::Unparsable(error),
             other => Self::Unreachable(Box::new(other)),
         }
     }
@@ -228,6 +248,17 @@ mod tests {
         let status = Status::failure(message, "InternalError").with_code(500);
         let failure = ApiError::from(kube::Error::Api(status.boxed()));
         assert!(failure.is_permanent() && failure.hint().unwrap().contains("hatrack manifests crds"));
+    }
+
+    #[test]
+    fn full_object_is_permanent_and_a_bad_answer_does_not_blame_the_connection() {
+        let status = Status::failure("etcdserver: request is too large", "").with_code(500);
+        assert!(ApiError::from(kube::Error::Api(status.boxed())).is_permanent());
+        let failure = ApiError::from(kube::Error::SerdeError(serde_json::from_str::<u8>("[").unwrap_err()));
+        assert_eq!(
+            (failure.to_string().as_str(), failure.hint()),
+            ("failed to parse the answer of the API server", None)
+        );
     }
 
     #[test]

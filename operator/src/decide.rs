@@ -7,14 +7,17 @@
 //! in order, and side by side if they are independent ([`batches`]). If one fails, the rest of the plan is dropped and the rules are asked
 //! again. After a conflict, the object is read first.
 //!
-//! **Rejected writes** do not stop the operator. If the API server rejects a write permanently, or the object changes each time before it can be
-//! written, the operator skips the object for a while (`requests.set-aside`) and continues with the rest:
+//! **While a kind cannot be listed**, the rules are asked each second for what has ended, and for nothing else ([`decide_endings`]).
 //!
-//! * A binding stays as it is.
+//! **Rejected writes** do not stop the operator. If the API server rejects a write permanently, fails on it each time, or the object changes
+//! each time before it can be written, the operator skips the object for a while (`requests.set-aside`) and continues with the rest:
+//!
+//! * A binding stays as it is. Its grants still end on time ([`Backstop`]).
 //! * A node keeps its hats and gets no new ones.
 //! * A grant, the status of a hat or policy, and the deletion of a record are tried again later. Nothing depends on them.
 
 mod act;
+mod backstop;
 mod counts;
 
 use std::collections::BTreeMap;
@@ -24,17 +27,18 @@ use std::time::Duration;
 use futures::{StreamExt, stream};
 use hatrack_hats::batches::{Lane, batches};
 use hatrack_hats::throttles::Rules;
-use hatrack_hats::{Action, Moment, Plan, decide_at_most};
+use hatrack_hats::{Action, Listed, Moment, Plan, World, decide_at_most, decide_endings};
 use hatrack_service::backoff::ExponentialBackoff;
 use hatrack_service::clock::since_boot;
 use hatrack_service::log::{FailureLog, chain};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use self::act::{ActionError, Actor, Done};
+pub use self::backstop::Backstop;
 use self::counts::Counts;
-use crate::api_error::ApiError;
+use crate::api_error::{ApiError, Reason};
 use crate::canary::FenceStatus;
 use crate::clock::{Alarm, now};
 use crate::config::Config;
@@ -45,6 +49,9 @@ use crate::observe::{Cache, ClusterState};
 
 /// Limit of consecutive conflicts. After that, the operator waits before the next decision, and skips an object that changes too often.
 const MAX_CONFLICTS: u32 = 3;
+
+/// Time between two decisions while a kind cannot be listed.
+const UNSYNCED_PERIOD: Duration = Duration::from_secs(1);
 
 /// Decides and acts while this operator leads.
 pub struct Decider {
@@ -59,7 +66,7 @@ pub struct Decider {
     backoff: ExponentialBackoff,
     /// Objects that are skipped, each until a time since boot.
     skipped: BTreeMap<Subject, Duration>,
-    /// Conflicts of each object since the last plan that was carried out.
+    /// Conflicts and server errors of each object since the last plan that was carried out.
     conflicts: BTreeMap<Subject, u32>,
     skip_time: Duration,
     counts: Counts,
@@ -101,7 +108,7 @@ enum LaneStop {
     Conflict(Option<Subject>),
     /// The API server would reject the write again.
     Rejected(Subject, ApiError),
-    Failed(ApiError),
+    Failed(Option<Subject>, ApiError),
 }
 
 /// The result of a plan.
@@ -140,17 +147,20 @@ impl Decider {
         let mut conflicts = 0;
         self.cache.update_own(|state| state.world.retry_all());
         loop {
-            if self.changes.wait_for(ClusterState::is_synced).await.is_err() {
+            if let Ok(Err(_)) = timeout(UNSYNCED_PERIOD, self.changes.wait_for(ClusterState::is_synced)).await {
                 return;
             }
             self.retry_skipped();
             self.fence.mark_unchanged();
-            let decided = self.changes.borrow_and_update().revision;
-            match self.decide_and_act().await {
+            let (decided, world, partial) = {
+                let state = self.changes.borrow_and_update();
+                (state.revision, state.world.clone(), (!state.is_synced()).then(|| state.listed_kinds()))
+            };
+            match self.decide_and_act(world, partial).await {
                 Ok(Outcome::Done(acted, wake_at)) => {
                     conflicts = 0;
                     self.succeeded();
-                    if acted == 0 {
+                    if acted == 0 && partial.is_none() {
                         self.wait(decided, wake_at).await;
                     }
                 }
@@ -186,12 +196,20 @@ impl Decider {
         }
     }
 
-    async fn decide_and_act(&mut self) -> Result<Outcome, Box<dyn std::error::Error + Send + Sync>> {
-        let (world, now) = (self.cache.world(), now());
+    /// `partial` says what is known, if that is not everything.
+    async fn decide_and_act(
+        &mut self,
+        world: World,
+        partial: Option<Listed>,
+    ) -> Result<Outcome, Box<dyn std::error::Error + Send + Sync>> {
+        let now = now();
         let actor = self.actor.for_world(world.clone());
         let began = since_boot();
-        let (plan, world) =
-            spawn_blocking(move || (decide_at_most(&world, now, Rules::default(), MAX_ANSWERS), world)).await?;
+        let decide = move |world: &World| match partial {
+            Some(listed) => decide_endings(world, now, listed),
+            None => decide_at_most(world, now, Rules::default(), MAX_ANSWERS),
+        };
+        let (plan, world) = spawn_blocking(move || (decide(&world), world)).await?;
         let Plan { mut actions, wake_at, questions, outlook } = plan;
         self.decisions.decided(since_boot().saturating_sub(began), questions);
         let (mut acted, mut left_out) = (0, self.counts.defer(&mut actions, &world, since_boot()));
@@ -243,8 +261,8 @@ impl Decider {
                 }
                 (Err(ActionError::Conflict), subject) => LaneStop::Conflict(subject),
                 (Err(ActionError::Rejected(failure)), Some(subject)) => LaneStop::Rejected(subject, failure),
-                (Err(ActionError::Rejected(failure)), None) | (Err(ActionError::Failed(failure)), _) => {
-                    LaneStop::Failed(failure)
+                (Err(ActionError::Rejected(failure) | ActionError::Failed(failure)), subject) => {
+                    LaneStop::Failed(subject, failure)
                 }
             };
             result.left_out.push(action);
@@ -264,10 +282,18 @@ impl Decider {
                 LaneStop::Conflict(subject) => {
                     outcome = Some(Outcome::Conflict);
                     if let Some(subject) = subject {
-                        self.conflicted(subject);
+                        self.count_failure(subject, "the object changed before each write");
                     }
                 }
-                LaneStop::Failed(failure) => failed = Some(failure),
+                LaneStop::Failed(subject, failure) => {
+                    let why = "the API server failed on each write of the object";
+                    let subject = subject.filter(|_| failure.reason() == Reason::Server);
+                    if subject.is_some_and(|subject| self.count_failure(subject, why)) {
+                        outcome = Some(Outcome::Conflict);
+                    } else {
+                        failed = Some(failure);
+                    }
+                }
                 LaneStop::Rejected(subject, failure) => {
                     tracing::warn!(
                         error = chain(&failure),
@@ -284,14 +310,17 @@ impl Decider {
         failed.map_or(Ok(outcome), Err)
     }
 
-    /// Skips an object that others change faster than the operator can write it.
-    fn conflicted(&mut self, subject: Subject) {
+    /// Skips an object that others change faster than the operator can write it, or on which the API server keeps failing.
+    /// Returns whether it is skipped now.
+    fn count_failure(&mut self, subject: Subject, why: &str) -> bool {
         let times = self.conflicts.entry(subject.clone()).or_default();
         *times += 1;
-        if *times > MAX_CONFLICTS {
-            tracing::warn!(?subject, "the object changed before each write: skipping it for a while");
+        let is_too_often = *times > MAX_CONFLICTS;
+        if is_too_often {
+            tracing::warn!(?subject, "{why}: skipping it for a while");
             self.skip(subject);
         }
+        is_too_often
     }
 
     /// Skips an object for a while. Returns whether the rules have to decide again without it.

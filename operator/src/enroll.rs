@@ -10,7 +10,6 @@
 //! stops in between, the next one decides again.
 
 mod access;
-mod event;
 mod request;
 mod rules;
 #[cfg(test)]
@@ -22,18 +21,18 @@ use std::time::Duration;
 use futures::StreamExt;
 use hatrack_api::ClusterNode;
 use hatrack_api::enrollment::SIGNER;
+use hatrack_client::Decoded;
 use hatrack_service::log::FailureLog;
 use jiff::Timestamp;
 use k8s_openapi::api::certificates::v1::CertificateSigningRequest;
-use kube::Api;
 use kube::api::PostParams;
 use kube::runtime::watcher::{self, Event};
+use kube::{Api, Resource, ResourceExt};
 use serde_json::json;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
 use self::access::Access;
-use self::event::Events;
 use self::request::Request;
 use self::rules::{Claim, ClusterFacts, CsrDecision, Denial, RateLimit, WaitReason};
 use crate::api_error::{ApiError, Reason, with_timeout};
@@ -41,6 +40,7 @@ use crate::canary::FenceStatus;
 use crate::clock::now;
 use crate::config::{self, BackoffLimits};
 use crate::context::Context;
+use crate::events::{Events, Notice};
 use crate::leader::Leadership;
 use crate::metrics::Enrollments;
 use crate::observe::{Cache, ClusterState, list_and_watch};
@@ -97,7 +97,8 @@ impl Approver {
         let mut changes = self.cache.subscribe();
         let selector = format!("spec.signerName={SIGNER}");
         let config = watcher::Config::default().fields(&selector).timeout(self.watch_timeout);
-        let mut events = list_and_watch(&self.cache, self.api.clone(), config, self.resync);
+        let api = Api::all(self.api.clone().into_client());
+        let mut events = list_and_watch(&self.cache, api, config, self.resync);
         let mut failures = FailureLog::default();
         let mut backoff = self.backoff.start();
         loop {
@@ -131,11 +132,11 @@ impl Approver {
         }
     }
 
-    fn apply(&mut self, event: Event<CertificateSigningRequest>) {
+    fn apply(&mut self, event: Event<Decoded<CertificateSigningRequest>>) {
         match event {
             Event::Init => self.listed.clear(),
             Event::InitApply(object) => {
-                let request = Request::for_operator(object);
+                let request = Request::of(object);
                 self.listed.extend(request.map(|request| (request.name(), request)));
             }
             Event::InitDone => {
@@ -144,16 +145,15 @@ impl Approver {
             }
             Event::Apply(object) => self.store(object),
             Event::Delete(object) => {
-                if let Some(name) = object.metadata.name {
-                    self.requests.remove(&name);
-                    self.waiting.remove(&name);
-                }
+                self.requests.remove(&object.name_any());
+                self.waiting.remove(&object.name_any());
             }
         }
     }
 
-    fn store(&mut self, object: CertificateSigningRequest) {
-        if let Some(request) = Request::for_operator(object) {
+    fn store(&mut self, object: Decoded<CertificateSigningRequest>) {
+        self.requests.remove(&object.name_any());
+        if let Some(request) = Request::of(object) {
             self.requests.insert(request.name(), request);
         }
     }
@@ -163,7 +163,7 @@ impl Approver {
         if !self.is_synced {
             return Ok(());
         }
-        let open = self.requests.values().filter(|request| !request.is_decided());
+        let open = self.requests.values().filter(|request| request.is_whole && !request.is_decided());
         let mut open: Vec<Request> = open.cloned().collect();
         open.sort_by_key(|request| (request.created(), request.name()));
         self.waiting.retain(|name, _| open.iter().any(|request| request.name() == *name));
@@ -205,7 +205,10 @@ impl Approver {
 
     /// Decides with the current state of the API server.
     async fn check_cluster(&self, request: &Request, claim: &Claim) -> Result<CsrDecision, ApiError> {
-        let node = self.access.find::<ClusterNode>(&claim.node).await?;
+        let node = match self.access.find::<ClusterNode>(&claim.node).await?.map(Decoded::whole).transpose() {
+            Ok(node) => node,
+            Err(flaw) => return Ok(CsrDecision::Wait(WaitReason::Unreadable(flaw.with_remedy()))),
+        };
         // The role is read first: if access is granted in between, there is never a role without a binding.
         let has_role = self.access.has_role(&claim.node).await?;
         let has_access = self.access.has_binding(&claim.node).await?;
@@ -239,7 +242,7 @@ impl Approver {
             let (name, hardware_id) = (request.name(), &claim.hardware_id);
             tracing::info!(request = name, node, hardware_id, by, is_first, "approved a certificate request");
             self.enrollments.count("approved", "Machine");
-            self.events.create(request, "Approved", "Machine", &message).await;
+            self.announce(request, "Approved", "Machine", &message).await;
         }
         Ok(())
     }
@@ -250,7 +253,7 @@ impl Approver {
             let (name, asker) = (request.name(), request.requester());
             tracing::warn!(request = name, asker, reason, why = message, "denied a certificate request");
             self.enrollments.count("denied", reason);
-            self.events.create(request, "Denied", reason, &message).await;
+            self.announce(request, "Denied", reason, &message).await;
         }
         Ok(())
     }
@@ -261,8 +264,15 @@ impl Approver {
         if self.waiting.insert(name.clone(), reason) != Some(reason) {
             tracing::warn!(request = name, reason, why = message, "a certificate request waits");
             self.enrollments.count("held", reason);
-            self.events.create(request, "Held", reason, &message).await;
+            self.announce(request, "Held", reason, &message).await;
         }
+    }
+
+    /// Creates an Event, for `kubectl describe csr`.
+    async fn announce(&self, request: &Request, action: &str, reason: &str, note: &str) {
+        let name = format!("hatrack-request-{}-{}", request.object.uid().unwrap_or_default(), reason.to_lowercase());
+        let (regarding, is_warning) = (request.object.object_ref(&()), action != "Approved");
+        self.events.create(Notice { name, regarding, is_warning, action, reason, note }).await;
     }
 
     /// Writes a decision. Returns `false` if this operator does not lead, or if the request was changed or deleted, which the watch will report.
@@ -283,7 +293,7 @@ impl Approver {
         let (name, params) = (request.name(), PostParams::default());
         match with_timeout(self.timeout, self.api.replace_subresource("approval", &name, &params, &object)).await {
             Ok(object) => {
-                self.store(object);
+                self.store(Decoded::Whole(object));
                 Ok(true)
             }
             Err(failure) if matches!(failure.reason(), Reason::Conflict | Reason::NotFound) => Ok(false),

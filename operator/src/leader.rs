@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hatrack_api::SYSTEM_NAMESPACE;
+use hatrack_client::Decoded;
 use hatrack_service::backoff::jittered;
 use hatrack_service::clock::since_boot;
 use hatrack_service::log::{FailureLog, chain};
@@ -152,7 +153,7 @@ impl Elector {
 
     /// Takes the Lease if it is free, or renews it. Returns whether this operator holds it.
     async fn take_or_renew(&mut self) -> Result<bool, ApiError> {
-        let known = with_timeout(self.timeout, self.leases.get_opt(&self.config.lease)).await?;
+        let known = read(&self.leases, &self.config.lease, self.timeout).await?;
         let Some(lease) = known else {
             let (params, mine) = (PostParams::default(), self.renewed(None));
             let created = with_timeout(self.timeout, self.leases.create(&params, &mine)).await?;
@@ -195,13 +196,13 @@ impl Elector {
             holder_identity: Some(self.identity.clone()),
             lease_duration_seconds: Some(seconds(self.config.duration.get())),
             acquire_time: if is_mine { before.acquire_time.clone() } else { Some(now.clone()) },
-            lease_transitions: Some(before.lease_transitions.unwrap_or(0) + i32::from(!is_mine)),
+            lease_transitions: Some(before.lease_transitions.unwrap_or(0).saturating_add(i32::from(!is_mine))),
             renew_time: Some(now),
             ..before
         };
         let new = || ObjectMeta { name: Some(self.config.lease.clone()), ..ObjectMeta::default() };
         let metadata = lease.map_or_else(new, |lease| lease.metadata.clone());
-        Lease { metadata: ObjectMeta { managed_fields: None, ..metadata }, spec: Some(spec) }
+        Lease { metadata, spec: Some(spec) }
     }
 }
 
@@ -226,15 +227,20 @@ impl LeaseRelease {
     }
 
     async fn clear_holder(&self) -> Result<(), ApiError> {
-        let mut lease = with_timeout(self.timeout, self.leases.get(&self.name)).await?;
-        if holder(&lease) != Some(self.identity.as_str()) {
+        let lease = read(&self.leases, &self.name, self.timeout).await?;
+        let Some(mut lease) = lease.filter(|lease| holder(lease) == Some(self.identity.as_str())) else {
             return Ok(());
-        }
-        lease.metadata.managed_fields = None;
+        };
         lease.spec.get_or_insert_default().holder_identity = None;
         let params = PostParams::default();
         with_timeout(self.timeout, self.leases.replace(&self.name, &params, &lease)).await.map(drop)
     }
+}
+
+/// Times that cannot be read are left out. The election compares none with a clock, and the next leader replaces them.
+async fn read(leases: &Api<Lease>, name: &str, timeout: Duration) -> Result<Option<Lease>, ApiError> {
+    let leases = Api::<Decoded<Lease>>::namespaced(leases.clone().into_client(), SYSTEM_NAMESPACE);
+    with_timeout(timeout, leases.get_opt(name)).await?.map(Decoded::or_rest).transpose().map_err(ApiError::Unreadable)
 }
 
 fn holder(lease: &Lease) -> Option<&str> {

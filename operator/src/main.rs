@@ -17,6 +17,8 @@
 //! | [`canary`] | always | answers to forbidden requests | [`canary::FenceStatus`] |
 //! | [`serve`] | always | all outputs | HTTP, sd_notify |
 //! | [`decide`] | while leading | the cache, the time | writes |
+//! | [`decide::Backstop`] | while leading | the cache, the time | deletions of grants that have lapsed |
+//! | [`unreadable`] | while leading | objects that cannot be read | Events |
 //! | [`announce`] | while leading | records | Events, log lines, NATS messages |
 //! | [`enroll`] | while leading | certificate requests, the cache | approvals and denials; the access of new machines |
 //! | [`revocation`] | while leading | `spec.revoked` of ClusterNodes | removal of access |
@@ -26,7 +28,7 @@
 //!
 //! [`workloads`] is a process of its own, with other permissions.
 //!
-//! **No decision before every kind was listed.** An unknown hat would look like a deleted one.
+//! **Nothing is admitted or granted before every kind was listed.** An unknown hat would look like a deleted one. Ends do not wait.
 //!
 //! **One operator leads.** The others fill their caches too, so that they can take over at once. The leader checks before each write that it still
 //! leads. If it is stopped between check and write, the `resourceVersion` makes the write fail, or the next leader reverts it.
@@ -43,6 +45,7 @@ mod config;
 mod context;
 mod decide;
 mod enroll;
+mod events;
 mod leader;
 mod metrics;
 mod node_labels;
@@ -52,6 +55,7 @@ mod readiness;
 mod revocation;
 mod serve;
 mod society;
+mod unreadable;
 mod workloads;
 
 use std::path::Path;

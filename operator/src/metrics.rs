@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use hatrack_client::Flaw;
 use prometheus_client::encoding::{EncodeLabelSet, text};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -124,6 +125,24 @@ struct BuildLabel {
     version: &'static str,
 }
 
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct ObjectLabels {
+    kind: String,
+    namespace: String,
+    name: String,
+}
+
+impl ObjectLabels {
+    /// The encoder escapes nothing, and the name of a role can have any character.
+    fn of(flaw: &Flaw) -> Self {
+        let label = |text: &Option<String>| {
+            text.as_deref().unwrap_or_default().replace(|c: char| !c.is_ascii_alphanumeric() && !"-.:".contains(c), "_")
+        };
+        let object = flaw.object();
+        Self { kind: label(&object.kind), namespace: label(&object.namespace), name: label(&object.name) }
+    }
+}
+
 /// All metrics.
 #[derive(Debug, Default)]
 pub struct Metrics {
@@ -140,6 +159,8 @@ pub struct Metrics {
     grants: Gauge,
     leads: Gauge,
     fence_holds: Gauge,
+    unreadable: Family<ObjectLabels, Gauge>,
+    unreadable_objects: Gauge,
 }
 
 /// Values of the gauges.
@@ -156,6 +177,8 @@ pub struct Gauges {
     pub grants: i64,
     pub leads: bool,
     pub fence_holds: bool,
+    /// Some of the objects that cannot be read, and the number of all.
+    pub unreadable: (Vec<Flaw>, usize),
 }
 
 impl Metrics {
@@ -185,6 +208,8 @@ impl Metrics {
         registry.register("leads", "Whether this operator leads", metrics.leads.clone());
         let help = "Whether the operator's fence refuses forbidden requests";
         registry.register("fence_holds", help, metrics.fence_holds.clone());
+        registry.register("unreadable_objects", "Objects that cannot be read", metrics.unreadable_objects.clone());
+        registry.register("unreadable", "1 for each of the first 100 of them", metrics.unreadable.clone());
         let build = Family::<BuildLabel, Gauge>::default();
         build.get_or_create(&BuildLabel { version: env!("CARGO_PKG_VERSION") }).set(1);
         registry.register("build_info", "The version of the operator", build);
@@ -208,6 +233,12 @@ impl Metrics {
         self.grants.set(values.grants);
         self.leads.set(i64::from(values.leads));
         self.fence_holds.set(i64::from(values.fence_holds));
+        let (named, count) = &values.unreadable;
+        self.unreadable.clear();
+        for flaw in named {
+            self.unreadable.get_or_create(&ObjectLabels::of(flaw)).set(1);
+        }
+        self.unreadable_objects.set(i64::try_from(*count).unwrap_or(i64::MAX));
         let mut text = String::new();
         text::encode(&mut text, &self.registry)?;
         Ok(text)

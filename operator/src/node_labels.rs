@@ -8,7 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::StreamExt;
+use hatrack_api::ClusterNode;
 use hatrack_api::hat_binding::Phase;
+use hatrack_client::Decoded;
 use hatrack_hats::World;
 use hatrack_hats::world::NodeView;
 use hatrack_service::log::{FailureLog, chain};
@@ -28,12 +30,14 @@ use crate::observe::{Cache, ClusterState, list_and_watch, next_scan};
 /// Prefix of the labels. No other program sets labels with this prefix.
 pub const PREFIX: &str = "hat.node-restriction.kubernetes.io/";
 
+type NodeMetadata = Decoded<PartialObjectMeta<Node>>;
+
 /// The hats in the labels of each Node.
 type Labels = BTreeMap<String, BTreeSet<String>>;
 
 /// Updates the labels of all Nodes.
 pub struct Labeller {
-    nodes: Api<PartialObjectMeta<Node>>,
+    nodes: Api<NodeMetadata>,
     cache: Cache,
     timeout: Duration,
     watch_timeout: u32,
@@ -72,7 +76,7 @@ impl Labeller {
         let mut failures = FailureLog::default();
         let mut backoff = self.backoff.start();
         loop {
-            if changes.wait_for(ClusterState::is_synced).await.is_err() {
+            if changes.wait_for(ClusterState::is_listed::<ClusterNode>).await.is_err() {
                 return;
             }
             changes.mark_unchanged();
@@ -99,7 +103,7 @@ impl Labeller {
         }
     }
 
-    fn apply(&mut self, event: Event<PartialObjectMeta<Node>>) {
+    fn apply(&mut self, event: Event<NodeMetadata>) {
         match event {
             Event::Init => self.listed.clear(),
             Event::InitApply(node) => _ = self.listed.insert(node.name_any(), hats_of(&node)),
@@ -143,7 +147,7 @@ fn active_hats(world: &World, name: &str) -> BTreeSet<String> {
     hats.iter().filter(|hat| hat.phase == Phase::Active.as_str()).map(|hat| hat.name.clone()).collect()
 }
 
-fn hats_of(node: &PartialObjectMeta<Node>) -> BTreeSet<String> {
+fn hats_of(node: &NodeMetadata) -> BTreeSet<String> {
     node.labels().keys().filter_map(|key| key.strip_prefix(PREFIX)).map(str::to_owned).collect()
 }
 

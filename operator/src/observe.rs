@@ -3,8 +3,10 @@
 //! * Input: a watch for each kind, and the answers to the operator's own writes.
 //! * Output: [`Cache`], the newest [`hatrack_hats::World`]. Copies of it share their structure.
 //!
-//! The operator decides only while the cache is synced ([`ClusterState::is_synced`]). When it starts to lead, it lists everything again
+//! The operator admits and grants only while the cache is synced ([`ClusterState::is_synced`]). When it starts to lead, it lists everything again
 //! ([`Cache::relist`]): a watch may have gone stale without an error, and another operator may have decided meanwhile.
+//!
+//! Each object is decoded alone. One that cannot be read is reported ([`Flaws`]), and its kind counts as listed.
 //!
 //! A failed watch is not resumed. Its kind is listed again, and objects that are no longer listed are removed. This also happens after
 //! `api.resync`.
@@ -14,15 +16,18 @@
 
 mod cache;
 mod ceilings;
+mod flaws;
 mod grants;
 mod kinds;
 mod list_watch;
 mod reflector;
+mod unreadable;
 
 use std::fmt::Debug;
 
 use hatrack_api::cluster_node::NodeLease;
 use hatrack_api::{ClusterNode, Hat, HatBinding, HatPolicy, HatSwap, SYSTEM_NAMESPACE, Umwelt};
+use hatrack_client::Decoded;
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, Role, RoleBinding};
 use kube::{Api, Client};
 use serde::de::DeserializeOwned;
@@ -30,8 +35,9 @@ use tokio::task::JoinSet;
 
 pub use self::cache::{Cache, ClusterState, next_scan};
 use self::ceilings::AgentUmwelt;
+pub use self::flaws::{Flaws, MAX_NAMED};
 pub use self::grants::{GrantPart, Known};
-pub use self::kinds::{Cached, Writable, version};
+pub use self::kinds::{Cached, version};
 pub use self::list_watch::list_and_watch;
 use self::reflector::{Outage, Reflector};
 use crate::config::Config;
@@ -62,10 +68,9 @@ struct Reflectors<'a> {
 }
 
 impl Reflectors<'_> {
-    fn start<K>(&mut self, api: Api<K>)
+    fn start<K>(&mut self, api: Api<Decoded<K>>)
     where
-        K: Cached + DeserializeOwned + Clone + Debug + Send + 'static,
-        K::DynamicType: Default,
+        K: Cached<DynamicType = ()> + DeserializeOwned + Clone + Debug + Send + 'static,
     {
         let reflector = Reflector::new(self.config, self.cache.clone(), self.outage.clone());
         self.tasks.spawn(reflector.run(api));

@@ -18,12 +18,12 @@ use crate::canary::Canary;
 use crate::client::client;
 use crate::config::Config;
 use crate::context::Context;
-use crate::decide::Decider;
+use crate::decide::{Backstop, Decider};
 use crate::leader::{Elector, LeaseRelease};
 use crate::metrics::Metrics;
 use crate::observe::{self, Cache};
 use crate::serve::Status;
-use crate::{enroll, node_labels, readiness, revocation, society};
+use crate::{enroll, node_labels, readiness, revocation, society, unreadable};
 
 /// Threads for requests, watches and HTTP. Decisions run on a thread of their own.
 const THREADS: usize = 2;
@@ -111,6 +111,8 @@ fn start_leading(tasks: &mut JoinSet<()>, context: &Context) -> anyhow::Result<(
     context.cache.relist();
     let decider = Decider::new(context).context("failed to create a timer for the wall clock")?;
     tasks.spawn(decider.run());
+    tasks.spawn(Backstop::new(context).run());
+    tasks.spawn(unreadable::FlawAnnouncer::new(context).run());
     tasks.spawn(node_labels::Labeller::new(context).run());
     tasks.spawn(announce::Announcer::new(context).run());
     tasks.spawn(enroll::Approver::new(context).run());

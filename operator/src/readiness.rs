@@ -8,8 +8,9 @@ use std::time::Duration;
 use futures::{StreamExt, stream};
 use hatrack_api::cluster_node::{condition, ready};
 use hatrack_api::{ClusterNode, GROUP, VERSION};
+use hatrack_client::Decoded;
 use hatrack_hats::Moment;
-use hatrack_hats::world::NodeView;
+use hatrack_hats::world::{NodeView, ObjectKey};
 use hatrack_service::log::FailureLog;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
@@ -33,7 +34,7 @@ const MAX_REQUESTS: usize = 16;
 
 /// Updates the conditions when a node has changed and when a Lease expires.
 pub struct ConditionWriter {
-    nodes: Api<ClusterNode>,
+    nodes: Api<Decoded<ClusterNode>>,
     cache: Cache,
     timeout: Duration,
     backoff: BackoffLimits,
@@ -81,7 +82,9 @@ impl ConditionWriter {
         let world = self.cache.world();
         let registered = || world.nodes().filter(|(_, node)| node.is_registered());
         let changed: Vec<(String, Vec<Condition>)> = registered()
-            .map(|(name, node)| (name, node, conditions(node, now)))
+            .map(|(name, node)| {
+                (name, node, conditions(node, world.unreadable(&ObjectKey::Node(name.to_owned())), now))
+            })
             .filter(|(_, node, wanted)| written(node) != *wanted)
             .map(|(name, _, wanted)| (name.to_owned(), wanted))
             .collect();
@@ -118,7 +121,7 @@ fn written(node: &NodeView) -> Vec<Condition> {
 }
 
 /// The conditions as they should be now.
-fn conditions(node: &NodeView, now: Moment) -> Vec<Condition> {
+fn conditions(node: &NodeView, unreadable: Option<&str>, now: Moment) -> Vec<Condition> {
     let known = written(node);
     let since = |type_: &str, status: &str| {
         let same = known.iter().find(|condition| condition.type_ == type_ && condition.status == status);
@@ -132,7 +135,10 @@ fn conditions(node: &NodeView, now: Moment) -> Vec<Condition> {
         last_transition_time: since(type_, status),
         observed_generation: None,
     };
-    let (reason, message) = readiness(node, now.steady);
+    let (reason, message) = match (readiness(node, now.steady), unreadable) {
+        ((ready::LEASE_RENEWED, _), Some(why)) => (ready::UNREADABLE, why),
+        (by_lease, _) => by_lease,
+    };
     let status = if reason == ready::LEASE_RENEWED { "True" } else { "Unknown" };
     let mut conditions = vec![new(condition::READY, status, reason, message.to_owned())];
     if let Some(rival) = &node.rival {

@@ -3,11 +3,12 @@
 //! A certificate cannot be revoked, but without the binding it gives no access. A binding that somebody creates while the node is revoked is
 //! deleted too. The operator does not restore it when `spec.revoked` is cleared: the machine has to enroll again.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::StreamExt;
 use hatrack_api::access::node_role_name;
+use hatrack_client::Decoded;
 use hatrack_service::log::FailureLog;
 use k8s_openapi::api::rbac::v1::ClusterRoleBinding;
 use kube::api::{DeleteParams, Preconditions};
@@ -23,13 +24,15 @@ use crate::leader::Leadership;
 use crate::metrics::Revocations;
 use crate::observe::{Cache, list_and_watch, next_scan};
 
+type Metadata = Decoded<PartialObjectMeta<ClusterRoleBinding>>;
+
 /// UIDs of the nodes' ClusterRoleBindings, by name.
 type Bindings = BTreeMap<String, String>;
 
 /// Deletes the bindings of revoked nodes.
 pub struct Revoker {
     api: Api<ClusterRoleBinding>,
-    metadata: Api<PartialObjectMeta<ClusterRoleBinding>>,
+    metadata: Api<Metadata>,
     cache: Cache,
     leadership: Leadership,
     revocations: Revocations,
@@ -40,6 +43,8 @@ pub struct Revoker {
     bindings: Bindings,
     /// Bindings in the list that is being received.
     listed: Bindings,
+    /// While the bindings cannot be listed, each is deleted once by its name. These were.
+    deleted_unseen: Option<BTreeSet<String>>,
 }
 
 impl Revoker {
@@ -57,6 +62,7 @@ impl Revoker {
             backoff: config.backoff,
             bindings: Bindings::new(),
             listed: Bindings::new(),
+            deleted_unseen: None,
         }
     }
 
@@ -76,6 +82,7 @@ impl Revoker {
                 event = events.next() => match event {
                     Some(Ok(event)) => self.apply(event),
                     Some(Err(error)) => {
+                        self.deleted_unseen.get_or_insert_default();
                         sleep(backoff.next_delay()).await;
                         failure = Some(error.into());
                     }
@@ -92,15 +99,15 @@ impl Revoker {
         }
     }
 
-    fn apply(&mut self, event: Event<PartialObjectMeta<ClusterRoleBinding>>) {
-        let known = |binding: PartialObjectMeta<ClusterRoleBinding>| {
+    fn apply(&mut self, event: Event<Metadata>) {
+        let known = |binding: Metadata| {
             let is_of_a_node = binding.name_any().starts_with(&node_role_name(""));
             is_of_a_node.then(|| (binding.name_any(), binding.uid().unwrap_or_default()))
         };
         match event {
             Event::Init => self.listed.clear(),
             Event::InitApply(binding) => self.listed.extend(known(binding)),
-            Event::InitDone => self.bindings = std::mem::take(&mut self.listed),
+            Event::InitDone => (self.bindings, self.deleted_unseen) = (std::mem::take(&mut self.listed), None),
             Event::Apply(binding) => self.bindings.extend(known(binding)),
             Event::Delete(binding) => _ = self.bindings.remove(&binding.name_any()),
         }
@@ -110,11 +117,12 @@ impl Revoker {
     async fn revoke(&mut self) -> Result<(), ApiError> {
         let world = self.cache.world();
         let revoked = world.nodes().filter(|(_, node)| node.is_registered() && node.node.spec.revoked == Some(true));
-        let unwanted: Vec<(String, String, String)> = revoked
+        let unwanted: Vec<(String, String, Option<String>)> = revoked
             .filter_map(|(name, _)| {
                 let binding = node_role_name(name);
-                let uid = self.bindings.get(&binding)?.clone();
-                Some((name.to_owned(), binding, uid))
+                let uid = self.bindings.get(&binding).cloned();
+                let may_exist = self.deleted_unseen.as_ref().is_some_and(|deleted| !deleted.contains(&binding));
+                (uid.is_some() || may_exist).then(|| (name.to_owned(), binding, uid))
             })
             .collect();
         let mut failed = None;
@@ -122,22 +130,29 @@ impl Revoker {
             if !self.leadership.is_leader() {
                 break;
             }
-            let preconditions = Some(Preconditions { uid: Some(uid), resource_version: None });
+            let preconditions = Some(Preconditions { uid, resource_version: None });
             let params = DeleteParams { preconditions, ..DeleteParams::default() };
             match with_timeout(self.timeout, self.api.delete(&binding, &params)).await {
                 Ok(_) => {
                     tracing::warn!(node, "the node is revoked: removed its access");
                     self.revocations.count();
-                    self.bindings.remove(&binding);
+                    self.forget(binding);
                 }
                 // The binding was deleted or replaced, which the watch will report.
                 Err(failure) if matches!(failure.reason(), Reason::NotFound | Reason::Conflict) => {
-                    self.bindings.remove(&binding);
+                    self.forget(binding);
                 }
                 Err(failure) => failed = Some(failure),
             }
         }
         failed.map_or(Ok(()), Err)
+    }
+
+    fn forget(&mut self, binding: String) {
+        self.bindings.remove(&binding);
+        if let Some(deleted) = &mut self.deleted_unseen {
+            deleted.insert(binding);
+        }
     }
 }
 

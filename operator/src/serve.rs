@@ -1,11 +1,12 @@
 //! The operator's answers on `/metrics` and `/readyz`, and its status line in systemd.
 //!
-//! An operator that does not lead is ready too, because it could take over at any time.
+//! An operator that does not lead is ready too, because it could take over at any time. So is one with objects that it cannot read.
 
 use std::fmt;
 use std::sync::Arc;
 
 use hatrack_api::hat_binding::{HatBinding, Phase, condition};
+use hatrack_client::Flaw;
 use hatrack_service::endpoints::Endpoints;
 use tokio::sync::watch;
 
@@ -42,6 +43,7 @@ impl Status {
             grants: i64::try_from(world.grants().count()).unwrap_or(i64::MAX),
             leads: self.leadership.is_leader(),
             fence_holds: *self.fence.borrow() == FenceStatus::Works,
+            unreadable: self.cache.flaws().named(),
             ..Gauges::default()
         };
         for (_, binding) in world.bindings() {
@@ -84,6 +86,12 @@ fn held_by(binding: &HatBinding) -> String {
 impl Endpoints for Status {
     async fn metrics(&self) -> Result<String, fmt::Error> {
         self.metrics.text(&self.gauges())
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        let (named, count) = self.cache.flaws().named();
+        let others = (count > named.len()).then(|| format!("{} more objects cannot be read", count - named.len()));
+        named.iter().map(Flaw::with_remedy).chain(others).collect()
     }
 
     fn problems(&self) -> Vec<String> {

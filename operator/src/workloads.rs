@@ -13,6 +13,7 @@ use std::time::Duration;
 use anyhow::Context;
 use futures::StreamExt;
 use hatrack_api::{Agent, Memory};
+use hatrack_client::Decoded;
 use hatrack_service::log::{FailureLog, chain};
 use hatrack_society::MANAGED_BY;
 use k8s_openapi::api::apps::v1::Deployment;
@@ -55,7 +56,7 @@ pub fn run(options: Workloads) -> anyhow::Result<ExitCode> {
 
 /// The watches of Agents read only metadata, so one whose template cannot be parsed fails alone.
 async fn reconcile(options: Workloads) {
-    type Metadata<K> = Api<PartialObjectMeta<K>>;
+    type Metadata<K> = Api<Decoded<PartialObjectMeta<K>>>;
     let api = config::Api { kubeconfig: options.kubeconfig, ..config::Api::default() };
     let client = client(&api, Metrics::new().requests.clone());
     let writer = Arc::new(Writer {
@@ -70,8 +71,8 @@ async fn reconcile(options: Workloads) {
     let agents = Controller::new(Metadata::<Agent>::all(client.clone()), all.clone())
         .with_config(limits.clone())
         .owns(Metadata::<Deployment>::all(client.clone()), ours.clone())
-        .watches(Api::<Memory>::all(client.clone()), all.clone(), |memory| {
-            Some(ObjectRef::new(&memory.spec.owner).within(&memory.namespace()?))
+        .watches(Api::<Decoded<Memory>>::all(client.clone()), all.clone(), |memory| {
+            Some(ObjectRef::new(owner(&memory)?).within(&memory.namespace()?))
         })
         .run(
             async |agent, writer: Arc<Writer>| {
@@ -82,7 +83,7 @@ async fn reconcile(options: Workloads) {
             Arc::clone(&writer),
         );
 
-    let memories = Controller::new(Api::<Memory>::all(client.clone()), all.clone()).with_config(limits);
+    let memories = Controller::new(Api::<Decoded<Memory>>::all(client.clone()), all.clone()).with_config(limits);
     let known = memories.store();
     let memories = memories
         .watches(Metadata::<PersistentVolumeClaim>::all(client.clone()), ours, |claim| {
@@ -90,7 +91,7 @@ async fn reconcile(options: Workloads) {
         })
         .watches(Metadata::<Agent>::all(client), all, move |agent| {
             let owned = known.state_filter(|memory| {
-                memory.spec.owner == agent.name_any() && memory.namespace() == agent.namespace()
+                owner(memory) == Some(&agent.name_any()) && memory.namespace() == agent.namespace()
             });
             owned.into_iter().map(|memory| ObjectRef::from_obj(&*memory))
         })
@@ -115,6 +116,13 @@ async fn reconcile(options: Workloads) {
                 Some("run `hatrack manifests agents | kubectl apply -f -` with this version"),
             );
         }
+    }
+}
+
+fn owner(memory: &Decoded<Memory>) -> Option<&str> {
+    match memory {
+        Decoded::Whole(memory) => Some(&memory.spec.owner),
+        Decoded::Unreadable(_) => None,
     }
 }
 

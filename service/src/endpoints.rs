@@ -1,6 +1,7 @@
 //! `/metrics`, `/healthz` and `/readyz` over HTTP.
 //!
-//! `/healthz` answers as long as the program runs. `/readyz` lists the reasons why the program is not ready, one per line.
+//! `/healthz` answers as long as the program runs. `/readyz` lists the reasons why the program is not ready, one per line, or says `ok`.
+//! Warnings follow in both cases.
 
 use std::convert::Infallible;
 use std::io;
@@ -32,6 +33,11 @@ pub trait Endpoints: Send + Sync + 'static {
 
     /// Reasons why the program is not ready; empty if it is.
     fn problems(&self) -> Vec<String>;
+
+    /// What somebody should mend, although it does not keep the program from being ready.
+    fn warnings(&self) -> Vec<String> {
+        Vec::new()
+    }
 }
 
 async fn answer(endpoints: &impl Endpoints, method: &Method, path: &str) -> Response<Full<Bytes>> {
@@ -46,10 +52,14 @@ async fn answer(endpoints: &impl Endpoints, method: &Method, path: &str) -> Resp
             Err(error) => response(StatusCode::INTERNAL_SERVER_ERROR, TEXT, error.to_string()),
         },
         "/healthz" => response(StatusCode::OK, TEXT, "ok\n"),
-        "/readyz" => match endpoints.problems() {
-            problems if problems.is_empty() => response(StatusCode::OK, TEXT, "ok\n"),
-            problems => response(StatusCode::SERVICE_UNAVAILABLE, TEXT, problems.join("\n") + "\n"),
-        },
+        "/readyz" => {
+            let (status, mut lines) = match endpoints.problems() {
+                problems if problems.is_empty() => (StatusCode::OK, vec!["ok".to_owned()]),
+                problems => (StatusCode::SERVICE_UNAVAILABLE, problems),
+            };
+            lines.extend(endpoints.warnings().into_iter().map(|warning| format!("warning: {warning}")));
+            response(status, TEXT, lines.join("\n") + "\n")
+        }
         _ => response(StatusCode::NOT_FOUND, TEXT, "not found: use /metrics, /healthz or /readyz\n"),
     }
 }

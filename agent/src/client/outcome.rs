@@ -4,7 +4,7 @@ use std::error::Error;
 use std::io;
 use std::time::Duration;
 
-use hatrack_client::CredentialsError;
+use hatrack_client::{CredentialsError, Flaw};
 use http::StatusCode;
 use rustls::CertificateError;
 use serde::Deserialize;
@@ -27,6 +27,8 @@ pub enum Failure {
     Broken(#[source] Cause),
     #[error("failed to parse the response of the API server")]
     Unintelligible(#[source] serde_json::Error),
+    #[error("{}", .0.with_remedy())]
+    Unreadable(Flaw),
     #[error("failed to build the request")]
     Request(#[from] http::Error),
     /// 401: the certificate is invalid or has expired.
@@ -161,7 +163,7 @@ impl Failure {
             Self::Unreachable(_) => "unreachable",
             Self::Timeout(_) => "timeout",
             Self::Broken(_) => "broken",
-            Self::Unintelligible(_) => "unintelligible",
+            Self::Unintelligible(_) | Self::Unreadable(_) => "unintelligible",
             Self::Request(_) => "request",
             Self::Unauthorized { .. } => "unauthorized",
             Self::Forbidden { .. } => "forbidden",

@@ -10,6 +10,7 @@ use k8s_openapi::api::certificates::v1::CertificateSigningRequest;
 use rcgen::{CertificateParams, DistinguishedName, DnType};
 use ring::digest::{SHA256, digest};
 use serde::Deserialize;
+use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
@@ -74,10 +75,11 @@ impl CertificateRequest {
 }
 
 #[derive(Deserialize)]
-struct Event {
+struct Event<'a> {
     #[serde(rename = "type")]
     kind: String,
-    object: serde_json::Value,
+    #[serde(borrow)]
+    object: &'a RawValue,
 }
 
 /// Creates the request, or finds an earlier one for the same key, and waits for the certificate (PEM).
@@ -126,7 +128,8 @@ async fn watch(server: &ApiServer, request: &CertificateSigningRequest) -> Resul
         let event: Event = serde_json::from_slice(&line).map_err(Failure::Unintelligible)?;
         match event.kind.as_str() {
             "ADDED" | "MODIFIED" => {
-                let request = serde_json::from_value(event.object).map_err(Failure::Unintelligible)?;
+                let request = serde_json::from_str(event.object.get()).map_err(Failure::Unintelligible)?;
+                let request = server.readable(request)?;
                 if let Some(certificate) = issued_certificate(&request)? {
                     return Ok(Some(certificate));
                 }

@@ -4,8 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hatrack_api::{ClusterNode, GROUP, VERSION};
+use hatrack_client::Decoded;
 use hatrack_service::backoff::jittered;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ListMeta;
+use kube::Resource;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -49,7 +51,7 @@ enum Watched {
 #[derive(Deserialize)]
 struct NodeList {
     metadata: ListMeta,
-    items: Vec<ClusterNode>,
+    items: Vec<Decoded<ClusterNode>>,
 }
 
 #[derive(Deserialize)]
@@ -104,9 +106,10 @@ impl Reflector {
     /// pause.
     async fn list_and_watch(&mut self) -> Result<Watched, Failure> {
         let known = self.store.get().version();
-        let list: NodeList = self.server.get(&self.query).await?;
+        let list: NodeList = self.server.read(&self.query).await?;
         let version = list.metadata.resource_version.unwrap_or_default();
-        let (listed, node) = (parse_version(Some(&version)), list.items.into_iter().next());
+        let listed = parse_version(Some(&version));
+        let node = list.items.into_iter().next().map(|node| self.server.readable(node)).transpose()?;
         if was_restored(known, listed, node.as_ref()) {
             tracing::warn!(known, listed, "the API server was restored from a backup: using its current ClusterNode");
             self.store.reset(node, listed);
@@ -152,10 +155,10 @@ impl Reflector {
 
     fn apply_event(&self, line: &[u8]) -> Result<(), Failure> {
         let event: Event = serde_json::from_slice(line).map_err(Failure::Unintelligible)?;
-        let node = || serde_json::from_str::<ClusterNode>(event.object.get()).map_err(Failure::Unintelligible);
+        let node = || serde_json::from_str::<Decoded<ClusterNode>>(event.object.get()).map_err(Failure::Unintelligible);
         match event.kind {
-            "ADDED" | "MODIFIED" => self.store.update(node()?),
-            "DELETED" => self.store.set_absent(resource_version(&node()?)),
+            "ADDED" | "MODIFIED" => self.store.update(self.server.readable(node()?)?),
+            "DELETED" => self.store.set_absent(parse_version(node()?.meta().resource_version.as_deref())),
             "ERROR" => return Err(Failure::Gone),
             _ => {}
         }

@@ -32,6 +32,24 @@ async fn fence_of_the_operator_is_kept() {
     assert_eq!(line["transitions"], 3);
 }
 
+/// The control plane is shared, and other tests list its Leases by their type. So the flaw is in an answer of the proxy.
+#[tokio::test]
+async fn lease_that_cannot_be_read_is_renewed() {
+    let bench = Bench::new(MACHINE).await;
+    let first = bench.direct().start();
+    first.ready().await;
+    first.stop().await;
+    let before = bench.leases().get(&bench.name).await.unwrap();
+    let mut lease = json!(before);
+    lease["spec"]["renewTime"] = json!("9999-12-31T23:59:59.000000Z");
+    lease["metadata"]["managedFields"][0]["time"] = json!("9999-12-31T23:59:59Z");
+    let proxy = bench.proxy();
+    proxy.answer(Matcher::new(Method::GET, "/leases/"), Response::new(StatusCode::OK, lease.to_string()), 1);
+    let agent = bench.through(&proxy).start();
+    agent.says("cannot be read at /spec/renewTime").await;
+    bench.lease_until("a renewal", |lease| renewed(lease) > renewed(&before)).await;
+}
+
 #[tokio::test]
 async fn deleted_lease_is_created_again() {
     let bench = Bench::new(MACHINE).await;

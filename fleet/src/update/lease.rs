@@ -4,6 +4,8 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
+use hatrack_api::SYSTEM_NAMESPACE;
+use hatrack_client::Decoded;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
@@ -11,7 +13,7 @@ use kube::Api;
 use kube::api::PostParams;
 use tokio::sync::Mutex;
 
-use crate::cluster::REQUEST_TIME;
+use crate::cluster::{REQUEST_TIME, readable};
 use crate::hint::refusal;
 use crate::process::within;
 
@@ -56,7 +58,8 @@ impl UpdateLease {
     }
 
     async fn available(&self, api: &Api<Lease>) -> Result<Option<Lease>> {
-        let lease = api.get_opt(NAME).await.context("cannot read the Lease of updates")?;
+        let api = Api::<Decoded<Lease>>::namespaced(api.clone().into_client(), SYSTEM_NAMESPACE);
+        let lease = api.get_opt(NAME).await.context("cannot read the Lease of updates")?.map(readable).transpose()?;
         if let Some(LeaseSpec { holder_identity: Some(holder), renew_time: Some(renewed), .. }) =
             lease.as_ref().and_then(|it| it.spec.as_ref())
             && *holder != self.holder

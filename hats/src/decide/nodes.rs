@@ -37,7 +37,7 @@ impl Decision {
         let can_be_fenced = |node: &&NodeView| node.has_hats() && !node.is_fenced() && !node.is_set_aside();
         let Some(node) = self.world.node(name).filter(can_be_fenced) else { return };
         let left = self.fence_after(node).saturating_sub(node.silence_or_age(self.now.steady));
-        let transitions = node.lease.as_ref().map_or(0, |lease| lease.transitions) + 1;
+        let transitions = node.lease.as_ref().map_or(0, |lease| lease.transitions).saturating_add(1);
         if left > Duration::ZERO {
             self.wake_after(left);
         } else {

@@ -48,7 +48,7 @@ impl Decision {
             spec.previous_wearer = previous;
         }
         spec.outcome = Some(outcome_of(&status));
-        let number = status.transitions + 1;
+        let number = status.transitions.saturating_add(1);
         let status = complete(status, number, &spec);
         let status = self.with_derived_fields(id, &binding, Cow::Owned(status)).into_owned();
         self.finalize(id, &binding);
@@ -156,6 +156,7 @@ impl Decision {
         self.update_quorum_condition(id, binding, &mut status);
         // After the condition `QuorumMet`, which decides whether the authority is cluster-wide.
         let authority = effective(self.world.hat(&binding.spec.hat), binding, &status);
+        let authority = authority.filter(|_| self.world.unreadable_binding(id).is_none());
         if status.effective_authority != authority {
             status.to_mut().effective_authority = authority;
         }

@@ -118,7 +118,7 @@ pub(crate) fn fit(
     let is_requested =
         |class: DeviceClass| slots.is_empty() || requirements.devices.iter().any(|request| request.class == class);
     let left = free.iter().filter(|candidate| is_requested(candidate.device.class)).count() - chosen.len();
-    let size = chosen.iter().map(|index| free[*index].size).sum();
+    let size = chosen.iter().map(|index| free[*index].size).fold(0, u128::saturating_add);
     Ok(Fit { score: Score { size, left }, chosen })
 }
 

@@ -84,6 +84,8 @@ pub struct NodeView {
     /// Whether the ClusterNode exists.
     registered: bool,
     is_set_aside: bool,
+    /// Whether `node` lacks values that cannot be read.
+    pub(crate) is_unreadable: bool,
     first_seen: Duration,
     /// The bindings that are worn here, with their devices.
     bindings: BTreeMap<Id, Vec<String>>,
@@ -109,6 +111,7 @@ impl NodeView {
             lease_duration: Periods::default().lease,
             registered: true,
             is_set_aside: false,
+            is_unreadable: false,
             first_seen: steady,
             bindings: BTreeMap::new(),
             free: vec![],
@@ -367,7 +370,7 @@ impl NodeView {
     pub(crate) fn is_closed(&self) -> bool {
         let spec = &self.node.spec;
         let is_barred = spec.revoked == Some(true) || spec.unschedulable == Some(true) || self.is_set_aside;
-        is_barred || self.wears_unassigned() || self.is_full()
+        is_barred || self.is_unreadable || self.wears_unassigned() || self.is_full()
     }
 
     /// Whether `status.hats` has no room for another entry.

@@ -19,7 +19,7 @@ fn verbs(grant: &Grant) -> Vec<Vec<&str>> {
     grant.rules.iter().map(|rule| rule.verbs.iter().map(String::as_str).collect()).collect()
 }
 
-fn pods(verbs: &[&str]) -> Value {
+pub fn pods(verbs: &[&str]) -> Value {
     json!({"authority": {"rules": [{"verbs": verbs, "resources": ["pods"]}]}, "throttles": {"warmupSeconds": 60}})
 }
 

@@ -7,6 +7,7 @@
 )]
 
 mod authority;
+mod endings;
 mod floods;
 mod life;
 mod places;
@@ -14,3 +15,4 @@ mod stage;
 mod succession;
 mod throttles;
 mod umwelts;
+mod unreadable;

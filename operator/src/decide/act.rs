@@ -7,13 +7,16 @@ use std::fmt::Debug;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use hatrack_api::access::MANAGED_BY;
+use hatrack_api::access::{MANAGED_BY, hat_role_name};
 use hatrack_api::cluster_node::{NodeLease, summarize_hats};
 use hatrack_api::hat_binding::FINALIZER;
 use hatrack_api::{HAT_LABEL, Hat, HatBinding, HatPolicy, HatSwap, SYSTEM_NAMESPACE, hat_policy};
+use hatrack_client::Decoded;
 use hatrack_hats::authority::{Grant, Scope};
+use hatrack_hats::lapses::has_lapsed;
 use hatrack_hats::{Action, World};
 use hatrack_service::clock::since_boot;
+use jiff::Timestamp;
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, Role, RoleBinding};
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions};
 use kube::core::NamespaceResourceScope;
@@ -27,7 +30,7 @@ use crate::api_error::{ApiError, Reason, with_timeout};
 use crate::canary::FenceStatus;
 use crate::client::apply;
 use crate::context::Context;
-use crate::observe::{Cache, Cached, ClusterState, GrantPart, Known, Writable};
+use crate::observe::{Cache, Cached, ClusterState, GrantPart, Known};
 
 /// Field manager in `metadata.managedFields`.
 const FIELD_MANAGER: &str = "hatrack-operator";
@@ -46,7 +49,7 @@ pub struct Actor {
 /// The result of an action without an error.
 pub enum Done {
     Done,
-    /// The action grants authority, and the operator's fence does not work.
+    /// The action grants authority, and the operator's fence does not work or the authority has lapsed.
     Withheld,
 }
 
@@ -122,6 +125,9 @@ impl Actor {
                 self.set_status(action, &known, &status, Api::all(self.client.clone())).await?;
             }
             Action::Grant(_) if *self.fence.borrow() != FenceStatus::Works => return Ok(Done::Withheld),
+            Action::Grant(grant) if has_lapsed(&self.state().world, grant, Timestamp::now()) => {
+                return Ok(Done::Withheld);
+            }
             Action::Grant(grant) => self.grant(action, grant).await?,
             Action::Withdraw { binding, scope } => self.withdraw(action, binding, scope).await?,
             Action::SetHatStatus { hat, status } => {
@@ -153,7 +159,7 @@ impl Actor {
     }
 
     /// Stores the result of an action with the object from the answer. If the watch has brought a newer version before, that one remains.
-    fn applied_with_object(&self, action: &Action, object: impl Writable + Clone) {
+    fn applied_with_object(&self, action: &Action, object: impl Cached + Clone) {
         let now = since_boot();
         self.state().world.apply(action, now);
         object.clone().observe(&mut self.state(), now);
@@ -169,16 +175,21 @@ impl Actor {
         Api::namespaced(self.client.clone(), SYSTEM_NAMESPACE)
     }
 
-    fn bindings(&self, binding: &HatBinding) -> Api<HatBinding> {
+    fn bindings(&self, binding: &HatBinding) -> Api<Decoded<HatBinding>> {
         let namespace = binding.metadata.namespace.as_deref().unwrap_or_default();
         Api::namespaced(self.client.clone(), namespace)
     }
 
     /// Applies a status, if the object still has the known version.
-    async fn set_status<K>(&self, action: &Action, known: &K, status: &Value, api: Api<K>) -> Result<(), ActionError>
+    async fn set_status<K>(
+        &self,
+        action: &Action,
+        known: &K,
+        status: &Value,
+        api: Api<Decoded<K>>,
+    ) -> Result<(), ActionError>
     where
-        K: Writable + Clone + DeserializeOwned + Debug,
-        K::DynamicType: Default,
+        K: Cached<DynamicType = ()> + Clone + DeserializeOwned + Debug,
     {
         let name = known.meta().name.clone().unwrap_or_default();
         let mut object = identity(known);
@@ -194,12 +205,12 @@ impl Actor {
     /// Returns the stored object. After a conflict, reads the current one into the cache.
     async fn stored_or_refresh<K>(
         &self,
-        written: Result<K, ApiError>,
+        written: Result<Decoded<K>, ApiError>,
         known: &K,
-        api: &Api<K>,
-    ) -> Result<K, ActionError>
+        api: &Api<Decoded<K>>,
+    ) -> Result<Decoded<K>, ActionError>
     where
-        K: Cached + Clone + DeserializeOwned + Debug,
+        K: Cached<DynamicType = ()> + Clone + DeserializeOwned + Debug,
     {
         match written {
             Ok(stored) => Ok(stored),
@@ -211,16 +222,16 @@ impl Actor {
         }
     }
 
-    async fn refresh<K>(&self, known: &K, api: &Api<K>) -> Result<(), ActionError>
+    async fn refresh<K>(&self, known: &K, api: &Api<Decoded<K>>) -> Result<(), ActionError>
     where
-        K: Cached + Clone + DeserializeOwned + Debug,
+        K: Cached<DynamicType = ()> + Clone + DeserializeOwned + Debug,
     {
         let name = known.meta().name.as_deref().unwrap_or_default();
         let found = with_timeout(self.timeout, api.get_opt(name)).await?;
         let now = since_boot();
         self.cache.update(|state| {
             let is_gone = found.as_ref().is_none_or(|found| found.meta().uid != known.meta().uid);
-            let forgotten = is_gone && K::forget(state, &known.key());
+            let forgotten = is_gone && Decoded::<K>::forget(state, &known.key());
             found.is_some_and(|found| found.observe(state, now)) || forgotten
         });
         Ok(())
@@ -251,6 +262,7 @@ impl Actor {
             }
             Err(failure) if failure.reason() == Reason::AlreadyExists => {
                 let name = swap.metadata.name.as_deref().unwrap_or_default();
+                let api = self.namespaced::<Decoded<HatSwap>>(SYSTEM_NAMESPACE);
                 if let Some(found) = with_timeout(self.timeout, api.get_opt(name)).await? {
                     self.cache.update(|state| found.observe(state, since_boot()));
                 }
@@ -296,22 +308,25 @@ impl Actor {
 
     /// Fences a node unless its agent has renewed the Lease. Renewals by another machine do not count.
     async fn fence(&self, action: &Action, node: &str, transitions: i32) -> Result<(), ActionError> {
-        let api: Api<NodeLease> = Api::namespaced(self.client.clone(), SYSTEM_NAMESPACE);
+        let api = self.namespaced::<Decoded<NodeLease>>(SYSTEM_NAMESPACE);
         let mut fence = json!({"spec": {"leaseTransitions": transitions}});
         let written = if let Some(lease) = with_timeout(self.timeout, api.get_opt(node)).await? {
-            if self.find(|world| Some(world.node(node)?.is_renewed_in(&lease)))? {
+            if let Decoded::Whole(whole) = &lease
+                && self.find(|world| Some(world.node(node)?.is_renewed_in(whole)))?
+            {
                 self.cache.update(|state| lease.observe(state, since_boot()));
                 return Err(ActionError::Conflict);
             }
-            fence["metadata"] = json!({"resourceVersion": lease.metadata.resource_version});
-            with_timeout(self.timeout, api.patch(node, &PatchParams::default(), &Patch::Merge(fence))).await
+            fence["metadata"] = json!({"resourceVersion": lease.resource_version()});
+            with_timeout(self.timeout, api.patch(node, &PatchParams::default(), &Patch::Merge(fence))).await.map(drop)
         } else {
             fence["metadata"] = json!({"name": node});
             let lease = serde_json::from_value(fence).unwrap_or_default();
-            with_timeout(self.timeout, api.create(&PostParams::default(), &lease)).await
+            let api = self.namespaced::<NodeLease>(SYSTEM_NAMESPACE);
+            with_timeout(self.timeout, api.create(&PostParams::default(), &lease)).await.map(drop)
         };
         match written {
-            Ok(_) => {
+            Ok(()) => {
                 tracing::warn!(node, transitions, "the node did not renew its Lease in time: fenced");
                 self.applied(action);
                 Ok(())
@@ -378,44 +393,64 @@ impl Actor {
         Ok(())
     }
 
-    /// Deletes the binding first, which ends the authority.
+    /// The grant is unknown if its kind cannot be listed.
     async fn withdraw(&self, action: &Action, binding: &str, scope: &Scope) -> Result<(), ActionError> {
-        let grant =
-            self.find(|world| world.grants().find(|grant| grant.binding == binding && grant.scope == *scope).cloned())?;
-        let (name, client) = (grant.name(), self.client.clone());
-        match scope {
-            Scope::Cluster => {
-                self.delete_part(&Api::<ClusterRoleBinding>::all(client.clone()), &name, &name).await?;
-                self.delete_part(&Api::<ClusterRole>::all(client), &name, &name).await?;
-            }
-            Scope::Namespace(namespace) => {
-                let key = format!("{namespace}/{name}");
-                self.delete_part(&self.namespaced::<RoleBinding>(namespace), &name, &key).await?;
-                self.delete_part(&self.namespaced::<Role>(namespace), &name, &key).await?;
-            }
-        }
+        let hat = self.find(|world| {
+            let grant = world.grants().find(|grant| grant.binding == binding && grant.scope == *scope);
+            grant.map(|grant| grant.hat.clone()).or_else(|| Some(world.binding(binding)?.spec.hat.clone()))
+        })?;
+        self.delete_grant(&hat, binding, scope).await?;
         self.state().world.apply(action, since_boot());
         Ok(())
     }
 
-    /// Deletes a role or binding.
-    async fn delete_part<K>(&self, api: &Api<K>, name: &str, key: &str) -> Result<(), ActionError>
+    /// Deletes the role binding first, which ends the authority, and returns whether it existed.
+    pub async fn delete_grant(&self, hat: &str, binding: &str, scope: &Scope) -> Result<bool, ApiError> {
+        let (name, client) = (hat_role_name(hat, binding), self.client.clone());
+        let existed;
+        match scope {
+            Scope::Cluster => {
+                existed = self.delete_part(&Api::<ClusterRoleBinding>::all(client.clone()), &name, &name).await?;
+                self.delete_role(&Api::<ClusterRole>::all(client), &name, &name).await?;
+            }
+            Scope::Namespace(namespace) => {
+                let key = format!("{namespace}/{name}");
+                existed = self.delete_part(&self.namespaced::<RoleBinding>(namespace), &name, &key).await?;
+                self.delete_role(&self.namespaced::<Role>(namespace), &name, &key).await?;
+            }
+        }
+        Ok(existed)
+    }
+
+    /// A role without its binding gives nothing. If its kind fails, it waits for the next list, so that it delays no end.
+    async fn delete_role<K>(&self, api: &Api<K>, name: &str, key: &str) -> Result<(), ApiError>
     where
         K: Cached + Clone + DeserializeOwned + Debug,
     {
-        self.delete_object(api, name).await?;
-        self.cache.update_own(|state| _ = K::forget(state, key));
+        if self.cache.subscribe().borrow().is_listed::<K>() {
+            self.delete_part(api, name, key).await?;
+        }
         Ok(())
     }
 
-    /// Deletes an object if it exists.
-    async fn delete_object<K>(&self, api: &Api<K>, name: &str) -> Result<(), ActionError>
+    /// Deletes a role or binding. Returns whether it existed.
+    async fn delete_part<K>(&self, api: &Api<K>, name: &str, key: &str) -> Result<bool, ApiError>
+    where
+        K: Cached + Clone + DeserializeOwned + Debug,
+    {
+        let existed = self.delete_object(api, name).await?;
+        self.cache.update_own(|state| _ = K::forget(state, key));
+        Ok(existed)
+    }
+
+    /// Deletes an object. Returns whether it existed.
+    async fn delete_object<K>(&self, api: &Api<K>, name: &str) -> Result<bool, ApiError>
     where
         K: Clone + DeserializeOwned + Debug,
     {
         match with_timeout(self.timeout, api.delete(name, &DeleteParams::default())).await {
-            Err(failure) if failure.reason() != Reason::NotFound => Err(failure.into()),
-            Ok(_) | Err(_) => Ok(()),
+            Err(failure) if failure.reason() == Reason::NotFound => Ok(false),
+            deleted => deleted.map(|_| true),
         }
     }
 }

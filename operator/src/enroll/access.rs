@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use hatrack_api::access::{self, node_role_name};
+use hatrack_client::Decoded;
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding};
 use kube::api::{ListParams, Patch, PatchParams};
 use kube::{Api, Client};
@@ -35,13 +36,15 @@ impl Access {
     }
 
     /// Reads an object by listing it. Unlike a GET, this fails if the kind does not exist.
-    pub async fn find<K>(&self, name: &str) -> Result<Option<K>, ApiError>
+    pub async fn find<K>(&self, name: &str) -> Result<Option<Decoded<K>>, ApiError>
     where
-        K: kube::Resource<Scope = k8s_openapi::ClusterResourceScope> + Clone + DeserializeOwned + std::fmt::Debug,
-        K::DynamicType: Default,
+        K: kube::Resource<DynamicType = (), Scope = k8s_openapi::ClusterResourceScope>
+            + Clone
+            + DeserializeOwned
+            + std::fmt::Debug,
     {
         let only = ListParams::default().fields(&format!("metadata.name={name}"));
-        let found = with_timeout(self.timeout, Api::<K>::all(self.client.clone()).list(&only)).await?;
+        let found = with_timeout(self.timeout, Api::<Decoded<K>>::all(self.client.clone()).list(&only)).await?;
         Ok(found.items.into_iter().next())
     }
 

@@ -5,6 +5,7 @@
 
 use hatrack_api::enrollment::{BOOTSTRAP_GROUP, CLASS_ANNOTATION, HARDWARE_ID_ANNOTATION, SIGNER};
 use hatrack_api::{NODE_GROUP, NODE_USER_PREFIX};
+use hatrack_client::Decoded;
 use hatrack_service::untrusted::clean_to;
 use jiff::Timestamp;
 use k8s_openapi::api::certificates::v1::{CertificateSigningRequest, CertificateSigningRequestCondition};
@@ -162,6 +163,8 @@ pub fn quoted(text: &str) -> String {
 pub struct Request {
     pub object: CertificateSigningRequest,
     pub document: Result<Document, Unreadable>,
+    /// Otherwise it is never decided, but counts for the rate limit and as a use of its token.
+    pub is_whole: bool,
 }
 
 impl Request {
@@ -175,7 +178,13 @@ impl Request {
         let groups = object.spec.groups.as_deref().unwrap_or_default();
         let is_relevant = document.as_ref().is_ok_and(Document::is_for_a_node)
             || groups.iter().any(|group| group == BOOTSTRAP_GROUP || group == NODE_GROUP);
-        is_relevant.then_some(Self { object, document })
+        is_relevant.then_some(Self { object, document, is_whole: true })
+    }
+
+    /// The same for an object that may be unreadable.
+    pub fn of(object: Decoded<CertificateSigningRequest>) -> Option<Self> {
+        let is_whole = object.flaw().is_none();
+        Some(Self { is_whole, ..Self::for_operator(object.or_rest().ok()?)? })
     }
 
     pub fn name(&self) -> String {

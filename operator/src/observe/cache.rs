@@ -4,9 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use hatrack_hats::{Periods, World};
+use hatrack_api::{ClusterNode, Hat, HatBinding, HatPolicy};
+use hatrack_hats::world::ObjectKey;
+use hatrack_hats::{Listed, Periods, World};
+use k8s_openapi::api::rbac::v1::{ClusterRoleBinding, RoleBinding};
 use tokio::sync::watch;
 
+use super::flaws::Flaws;
 use super::grants::GrantParts;
 use super::kinds::{Cached, KINDS, version};
 
@@ -23,6 +27,10 @@ pub struct ClusterState {
     pub(super) generation: u64,
     /// Kinds that were listed.
     pub(super) listed: BTreeSet<&'static str>,
+    /// Kinds that were listed in this generation, whether or not their watch has failed since.
+    once_listed: BTreeSet<&'static str>,
+    /// Objects that cannot be read, by kind and key: their `resourceVersion`, and their key in `world`.
+    pub(super) unreadable: BTreeMap<(&'static str, String), (u64, Option<ObjectKey>)>,
     /// Optional kinds that count as listed, although they cannot be.
     unavailable: BTreeMap<&'static str, Unavailable>,
     /// Errors of the watches, by kind.
@@ -51,6 +59,22 @@ impl ClusterState {
         KINDS.iter().all(|kind| self.listed.contains(kind))
     }
 
+    /// Whether all objects of a kind are known.
+    pub fn is_listed<K: Cached>(&self) -> bool {
+        self.listed.contains(K::KIND)
+    }
+
+    /// What is known while the cache is not synced. Only the leader creates grants, so it needs their list only once.
+    pub fn listed_kinds(&self) -> Listed {
+        Listed {
+            bindings: self.is_listed::<HatBinding>(),
+            hats: self.is_listed::<Hat>(),
+            policy: self.is_listed::<HatPolicy>(),
+            nodes: self.is_listed::<ClusterNode>(),
+            grants: [RoleBinding::KIND, ClusterRoleBinding::KIND].iter().all(|kind| self.once_listed.contains(kind)),
+        }
+    }
+
     /// Whether the cluster has the optional kinds, and the operator may read them.
     pub fn has_society(&self) -> bool {
         self.is_synced() && self.unavailable.is_empty()
@@ -63,6 +87,7 @@ impl ClusterState {
             None => self.unavailable.remove(kind),
         };
         self.world.set_ceilings_unknown(self.unavailable.values().any(|why| *why == Unavailable::Forbidden));
+        self.once_listed.insert(kind);
         self.listed.insert(kind) || before != unavailable
     }
 
@@ -103,6 +128,7 @@ struct Inner {
     restores: watch::Sender<u64>,
     /// Counts the requests to list everything again.
     relists: watch::Sender<u64>,
+    flaws: Flaws,
     periods: Periods,
 }
 
@@ -111,12 +137,18 @@ impl Cache {
     pub fn new(periods: Periods) -> Self {
         let state = watch::Sender::new(ClusterState::of(World::new(periods)));
         let count = || watch::Sender::new(0);
-        Self(Arc::new(Inner { state, records: count(), restores: count(), relists: count(), periods }))
+        let flaws = Flaws::default();
+        Self(Arc::new(Inner { state, records: count(), restores: count(), relists: count(), flaws, periods }))
     }
 
     /// A copy of the newest world.
     pub fn world(&self) -> World {
         self.0.state.borrow().world.clone()
+    }
+
+    /// The objects that cannot be read, of all watches.
+    pub fn flaws(&self) -> Flaws {
+        self.0.flaws.clone()
     }
 
     /// Changes as they come.
@@ -142,6 +174,7 @@ impl Cache {
     pub fn relist(&self) {
         self.0.state.send_modify(|state| {
             state.listed.clear();
+            state.once_listed.clear();
             state.generation += 1;
         });
         self.0.relists.send_modify(|count| *count += 1);

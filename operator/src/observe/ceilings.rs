@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hatrack_api::{Agent, Umwelt};
+use hatrack_hats::world::ObjectKey;
+use kube::Resource;
 use kube::core::ObjectMeta;
-use kube::{Resource, ResourceExt};
 use serde::Deserialize;
 
 use super::cache::ClusterState;
 use super::kinds::{AGENTS, Cached, UMWELTS};
 
-/// An Agent without its template and status: neither may keep the operator from reading the list.
+/// An Agent without its template and status: the rules need neither, so they are not parsed.
 #[derive(Resource, Deserialize, Clone, Debug)]
 #[resource(inherit = Agent)]
 pub struct AgentUmwelt {
@@ -24,20 +25,24 @@ struct Spec {
     umwelt: Option<String>,
 }
 
-fn key(object: &impl ResourceExt) -> String {
-    format!("{}/{}", object.namespace().unwrap_or_default(), object.name_any())
+fn key(metadata: &ObjectMeta) -> String {
+    format!("{}/{}", metadata.namespace.as_deref().unwrap_or_default(), metadata.name.as_deref().unwrap_or_default())
 }
 
 impl Cached for AgentUmwelt {
     const KIND: &'static str = AGENTS;
     const IS_OPTIONAL: bool = true;
 
-    fn key(&self) -> String {
-        key(self)
+    fn key_of(metadata: &ObjectMeta) -> String {
+        key(metadata)
+    }
+
+    fn object_key(metadata: &ObjectMeta) -> Option<ObjectKey> {
+        Some(ObjectKey::Agent(key(metadata)))
     }
 
     fn observe(self, state: &mut ClusterState, _: Duration) -> bool {
-        state.world.observe_agent(&key(&self), self.spec.umwelt.as_deref())
+        state.world.observe_agent(&self.key(), self.spec.umwelt.as_deref())
     }
 
     fn forget(state: &mut ClusterState, key: &str) -> bool {
@@ -53,12 +58,16 @@ impl Cached for Umwelt {
     const KIND: &'static str = UMWELTS;
     const IS_OPTIONAL: bool = true;
 
-    fn key(&self) -> String {
-        key(self)
+    fn key_of(metadata: &ObjectMeta) -> String {
+        key(metadata)
+    }
+
+    fn object_key(metadata: &ObjectMeta) -> Option<ObjectKey> {
+        Some(ObjectKey::Umwelt(key(metadata)))
     }
 
     fn observe(self, state: &mut ClusterState, _: Duration) -> bool {
-        state.world.observe_umwelt(&key(&self), Some(self.spec.affordances))
+        state.world.observe_umwelt(&self.key(), Some(self.spec.affordances))
     }
 
     fn forget(state: &mut ClusterState, key: &str) -> bool {

@@ -9,6 +9,7 @@ use hatrack_api::hat_binding::ServiceAccountRef;
 use hatrack_hats::World;
 use hatrack_hats::authority::{Grant, Scope};
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, PolicyRule, Role, RoleBinding, RoleRef, Subject};
+use kube::core::ObjectMeta;
 use kube::{Resource, ResourceExt};
 
 /// The roles and role bindings of hats.
@@ -34,15 +35,12 @@ pub trait GrantPart: Resource {
 
     /// The service account of a binding.
     fn subject(&self) -> ServiceAccountRef;
+}
 
-    /// Namespace and name of the grant; only the name if it applies to the whole cluster.
-    fn key(&self) -> String {
-        let name = self.meta().name.as_deref().unwrap_or_default();
-        match &self.meta().namespace {
-            Some(namespace) if !Self::IS_CLUSTER_WIDE => format!("{namespace}/{name}"),
-            _ => name.to_owned(),
-        }
-    }
+/// Namespace and name of a grant; only the name if it applies to the whole cluster.
+pub fn key(metadata: &ObjectMeta) -> String {
+    let name = metadata.name.as_deref().unwrap_or_default();
+    metadata.namespace.as_ref().map_or_else(|| name.to_owned(), |namespace| format!("{namespace}/{name}"))
 }
 
 macro_rules! role {
@@ -105,7 +103,7 @@ pub enum Known {
 
 impl GrantParts {
     pub fn compare<H: GrantPart>(&self, wanted: &H) -> Known {
-        let is_same = self.0.get(&GrantPart::key(wanted)).and_then(|grant| {
+        let is_same = self.0.get(&key(wanted.meta())).and_then(|grant| {
             Some(if H::IS_ROLE {
                 *grant.rules.as_ref()? == wanted.rules()
             } else {
@@ -124,7 +122,7 @@ impl GrantParts {
         if hat_of_role_name(&part.name_any()).is_none() {
             return false;
         }
-        let key = GrantPart::key(part);
+        let key = key(part.meta());
         let grant = self.0.entry(key.clone()).or_default();
         // An object without the label was changed by somebody, so it must differ from the wanted one.
         let is_ours = part.labels().get(MANAGED_BY.0).is_some_and(|by| by == MANAGED_BY.1);
@@ -216,7 +214,7 @@ mod tests {
         assert_eq!((grant.hat.as_str(), grant.binding.as_str()), ("executor", "u-1"));
         assert_eq!(grant.scope, Scope::Namespace("a".to_owned()));
         assert_eq!((grant.subject.name.as_str(), grant.rules.len()), ("ann", 1));
-        let key = GrantPart::key(&role());
+        let key = key(&role().metadata);
         assert!(parts.remove::<RoleBinding>(&key, &mut world));
         assert_eq!(world.grants().count(), 1, "the role remains");
         assert!(parts.remove::<Role>(&key, &mut world));

@@ -4,13 +4,19 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hatrack_api::cluster_node::{NodeLease, check_name};
-use hatrack_api::{ClusterNode, Hat, HatBinding, HatPolicy, HatSwap};
+use hatrack_api::hat_binding::Phase;
+use hatrack_api::{
+    ClusterNode, HAT_LABEL, Hat, HatBinding, HatBindingSpec, HatBindingStatus, HatPolicy, HatSwap, hat_policy,
+};
+use hatrack_client::Unreadable;
 use hatrack_hats::World;
+use hatrack_hats::world::ObjectKey;
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, Role, RoleBinding};
 use kube::Resource;
+use kube::core::ObjectMeta;
 
 use super::cache::{Cache, ClusterState};
-use super::grants::GrantPart;
+use super::grants;
 
 /// The names of all watched kinds in messages.
 pub const KINDS: [&str; 12] = [
@@ -32,7 +38,7 @@ pub const KINDS: [&str; 12] = [
 pub const AGENTS: &str = "agents";
 pub const UMWELTS: &str = "umwelts";
 
-/// A kind that is cached. `managedFields` are dropped: they are a tenth of an object, and no rule reads them.
+/// A kind that is cached.
 pub trait Cached: Resource + Sized {
     /// Name of the kind in messages.
     const KIND: &'static str;
@@ -40,16 +46,40 @@ pub trait Cached: Resource + Sized {
     /// Whether the operator works without this kind.
     const IS_OPTIONAL: bool = false;
 
-    /// Key of the object in the cache.
+    /// Key of an object in the cache.
+    fn key_of(metadata: &ObjectMeta) -> String {
+        metadata.name.clone().unwrap_or_default()
+    }
+
     fn key(&self) -> String {
-        self.meta().name.clone().unwrap_or_default()
+        Self::key_of(self.meta())
+    }
+
+    /// Key under which the rules are told that an object cannot be read.
+    fn object_key(_: &ObjectMeta) -> Option<ObjectKey> {
+        None
     }
 
     /// Stores the object. Returns whether that may affect a decision.
     fn observe(self, state: &mut ClusterState, now: Duration) -> bool;
 
+    /// Stores what is kept of an object that cannot be read: by default, nothing.
+    fn observe_rest(object: Unreadable<Self>, state: &mut ClusterState, _: Duration) -> bool {
+        Self::forget(state, &Self::key_of(&object.metadata))
+    }
+
     /// Removes an object. Returns whether that may affect a decision.
     fn forget(state: &mut ClusterState, key: &str) -> bool;
+
+    /// The `resourceVersion` of an object in the cache, for kinds that the operator changes.
+    fn cached_version(_: &ObjectMeta, _: &World) -> Option<u64> {
+        None
+    }
+
+    /// Whether the cache has a later version: the watch can be faster than the answer to an older write.
+    fn is_older_than_cached(&self, world: &World) -> bool {
+        Self::cached_version(self.meta(), world) > version(self)
+    }
 
     /// The cached objects with their `resourceVersion`: 0 if it is unknown, [`GONE`] for objects that can never be listed again.
     fn cached_versions(state: &ClusterState) -> BTreeMap<String, u64>;
@@ -59,41 +89,6 @@ pub trait Cached: Resource + Sized {
 
     /// The watch has reached this `resourceVersion`.
     fn watch_reached(_: &Cache, _: u64) {}
-}
-
-/// A kind of which the operator writes objects. Each answer has the object as it was stored.
-pub trait Writable: Cached {
-    /// The same object in the cache.
-    fn cached<'a>(&self, world: &'a World) -> Option<&'a Self>;
-
-    /// Whether the cache has a later version: the watch can be faster than the answer to an older write.
-    fn is_older_than_cached(&self, world: &World) -> bool {
-        self.cached(world).is_some_and(|known| version(known) > version(self))
-    }
-}
-
-impl Writable for Hat {
-    fn cached<'a>(&self, world: &'a World) -> Option<&'a Self> {
-        world.hat(&self.key())
-    }
-}
-
-impl Writable for HatPolicy {
-    fn cached<'a>(&self, world: &'a World) -> Option<&'a Self> {
-        world.policy()
-    }
-}
-
-impl Writable for HatBinding {
-    fn cached<'a>(&self, world: &'a World) -> Option<&'a Self> {
-        world.binding(&self.key())
-    }
-}
-
-impl Writable for ClusterNode {
-    fn cached<'a>(&self, world: &'a World) -> Option<&'a Self> {
-        world.node(&self.key()).map(|view| view.node.as_ref())
-    }
 }
 
 /// Version of a deleted object: newer than any that can be listed.
@@ -108,16 +103,19 @@ fn versions<'a, K: Cached + 'a>(objects: impl Iterator<Item = &'a K>) -> BTreeMa
     objects.map(|object| (object.key(), version(object).unwrap_or_default())).collect()
 }
 
-fn without_managed_fields<K: Resource>(mut object: K) -> K {
-    object.meta_mut().managed_fields = None;
-    object
-}
-
 impl Cached for Hat {
     const KIND: &'static str = "hats";
 
+    fn object_key(metadata: &ObjectMeta) -> Option<ObjectKey> {
+        Some(ObjectKey::Hat(Self::key_of(metadata)))
+    }
+
+    fn cached_version(metadata: &ObjectMeta, world: &World) -> Option<u64> {
+        version(world.hat(&Self::key_of(metadata))?)
+    }
+
     fn observe(self, state: &mut ClusterState, _: Duration) -> bool {
-        state.world.observe_hat(without_managed_fields(self))
+        state.world.observe_hat(self)
     }
 
     fn forget(state: &mut ClusterState, key: &str) -> bool {
@@ -132,12 +130,20 @@ impl Cached for Hat {
 impl Cached for HatPolicy {
     const KIND: &'static str = "policies";
 
+    fn object_key(metadata: &ObjectMeta) -> Option<ObjectKey> {
+        (Self::key_of(metadata) == hat_policy::NAME).then_some(ObjectKey::Policy)
+    }
+
+    fn cached_version(metadata: &ObjectMeta, world: &World) -> Option<u64> {
+        version(world.policy().filter(|policy| policy.metadata.name == metadata.name)?)
+    }
+
     fn observe(self, state: &mut ClusterState, _: Duration) -> bool {
-        state.world.observe_policy(without_managed_fields(self))
+        state.world.observe_policy(self)
     }
 
     fn forget(state: &mut ClusterState, key: &str) -> bool {
-        key == hatrack_api::hat_policy::NAME && state.world.forget_policy()
+        key == hat_policy::NAME && state.world.forget_policy()
     }
 
     fn cached_versions(state: &ClusterState) -> BTreeMap<String, u64> {
@@ -148,12 +154,34 @@ impl Cached for HatPolicy {
 impl Cached for HatBinding {
     const KIND: &'static str = "bindings";
 
-    fn key(&self) -> String {
-        self.metadata.uid.clone().unwrap_or_default()
+    fn key_of(metadata: &ObjectMeta) -> String {
+        metadata.uid.clone().unwrap_or_default()
+    }
+
+    fn object_key(metadata: &ObjectMeta) -> Option<ObjectKey> {
+        Some(ObjectKey::Binding(Self::key_of(metadata)))
+    }
+
+    fn cached_version(metadata: &ObjectMeta, world: &World) -> Option<u64> {
+        version(world.binding(&Self::key_of(metadata))?)
+    }
+
+    /// A part of a status could lack the end of the term, so the records restore all of it. A binding without hat or wearer can have no
+    /// record: it counts as ended, which takes its grants, and its finalizer when it is deleted.
+    fn observe_rest(object: Unreadable<Self>, state: &mut ClusterState, now: Duration) -> bool {
+        let binding = match object.rest {
+            Some(rest) if object.flaw.is_in_status() => Self { status: None, ..rest },
+            Some(rest) => rest,
+            None => {
+                let status = HatBindingStatus { phase: Phase::Released, ..HatBindingStatus::default() };
+                Self { metadata: object.metadata, spec: HatBindingSpec::default(), status: Some(status) }
+            }
+        };
+        binding.observe(state, now)
     }
 
     fn observe(self, state: &mut ClusterState, now: Duration) -> bool {
-        state.world.observe_binding(without_managed_fields(self), now)
+        state.world.observe_binding(self, now)
     }
 
     fn forget(state: &mut ClusterState, key: &str) -> bool {
@@ -170,8 +198,13 @@ impl Cached for HatBinding {
 impl Cached for HatSwap {
     const KIND: &'static str = "records";
 
+    fn object_key(metadata: &ObjectMeta) -> Option<ObjectKey> {
+        let hat = metadata.labels.as_ref().and_then(|labels| labels.get(HAT_LABEL)).cloned().unwrap_or_default();
+        Some(ObjectKey::Record { name: Self::key_of(metadata), hat })
+    }
+
     fn observe(self, state: &mut ClusterState, _: Duration) -> bool {
-        state.world.observe_swap(without_managed_fields(self))
+        state.world.observe_swap(self)
     }
 
     fn forget(state: &mut ClusterState, key: &str) -> bool {
@@ -190,12 +223,28 @@ impl Cached for HatSwap {
 impl Cached for ClusterNode {
     const KIND: &'static str = "nodes";
 
+    fn object_key(metadata: &ObjectMeta) -> Option<ObjectKey> {
+        Some(ObjectKey::Node(Self::key_of(metadata)))
+    }
+
+    fn cached_version(metadata: &ObjectMeta, world: &World) -> Option<u64> {
+        version(world.node(&Self::key_of(metadata))?.node.as_ref())
+    }
+
+    /// A machine writes its own status, and must not escape revocation, the fence or the end of its hats by that.
+    fn observe_rest(object: Unreadable<Self>, state: &mut ClusterState, now: Duration) -> bool {
+        match object.rest {
+            Some(rest) => rest.observe(state, now),
+            None => Self::forget(state, &Self::key_of(&object.metadata)),
+        }
+    }
+
     /// Disks and network interfaces are dropped: no rule reads them.
     fn observe(mut self, state: &mut ClusterState, now: Duration) -> bool {
         if let Some(status) = &mut self.status {
             (status.storage, status.interfaces) = (None, None);
         }
-        state.world.observe_node(without_managed_fields(self), now)
+        state.world.observe_node(self, now)
     }
 
     fn forget(state: &mut ClusterState, key: &str) -> bool {
@@ -211,6 +260,14 @@ impl Cached for ClusterNode {
 /// A deleted Lease counts as one that is not renewed, so the node stays.
 impl Cached for NodeLease {
     const KIND: &'static str = "leases";
+
+    /// It is no renewal, but has the number of the last fence.
+    fn observe_rest(object: Unreadable<Self>, state: &mut ClusterState, now: Duration) -> bool {
+        object.rest.is_some_and(|mut rest| {
+            rest.spec.get_or_insert_default().renew_time = None;
+            rest.observe(state, now)
+        })
+    }
 
     /// Ignores Leases whose names cannot belong to a machine, such as the operator's own.
     fn observe(self, state: &mut ClusterState, now: Duration) -> bool {
@@ -237,8 +294,13 @@ macro_rules! grant_part {
         impl Cached for $kind {
             const KIND: &'static str = $called;
 
-            fn key(&self) -> String {
-                GrantPart::key(self)
+            fn key_of(metadata: &ObjectMeta) -> String {
+                grants::key(metadata)
+            }
+
+            /// Without the label it differs from every wanted one, so it is replaced or deleted.
+            fn observe_rest(object: Unreadable<Self>, state: &mut ClusterState, now: Duration) -> bool {
+                Self { metadata: ObjectMeta { labels: None, ..object.metadata }, ..Self::default() }.observe(state, now)
             }
 
             fn observe(self, state: &mut ClusterState, _: Duration) -> bool {

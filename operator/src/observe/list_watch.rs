@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures::stream::BoxStream;
 use futures::{StreamExt, stream};
+use hatrack_client::Decoded;
 use hatrack_service::backoff::jittered;
 use kube::runtime::watcher::{self, Event, watcher};
 use kube::{Api, Resource};
@@ -14,36 +15,36 @@ use tokio::sync::watch;
 use tokio::time::{Sleep, sleep};
 
 use super::cache::Cache;
+use super::flaws::Reporter;
 
 /// Events of a list and its watch. An error is followed by a new list.
-pub type Events<K> = BoxStream<'static, watcher::Result<Event<K>>>;
+pub type Events<K> = BoxStream<'static, watcher::Result<Event<Decoded<K>>>>;
 
-/// Lists and watches a kind forever.
-pub fn list_and_watch<K>(cache: &Cache, api: Api<K>, config: watcher::Config, resync: Duration) -> Events<K>
+/// Lists and watches a kind forever, and reports the objects that cannot be read.
+pub fn list_and_watch<K>(cache: &Cache, api: Api<Decoded<K>>, config: watcher::Config, resync: Duration) -> Events<K>
 where
-    K: Resource + DeserializeOwned + Clone + Debug + Send + 'static,
-    K::DynamicType: Default,
+    K: Resource<DynamicType = ()> + DeserializeOwned + Clone + Debug + Send + 'static,
 {
-    let relists = cache.relists();
-    let state = ListAndWatch { cache: cache.clone(), relists, api, config, resync, current: None };
+    let (relists, reporter) = (cache.relists(), Reporter::new(cache.flaws()));
+    let state = ListAndWatch { cache: cache.clone(), relists, api, config, resync, reporter, current: None };
     stream::unfold(state, async |mut state| Some((state.next().await, state))).boxed()
 }
 
 struct ListAndWatch<K: Resource> {
     cache: Cache,
     relists: watch::Receiver<u64>,
-    api: Api<K>,
+    api: Api<Decoded<K>>,
     config: watcher::Config,
     resync: Duration,
+    reporter: Reporter,
     current: Option<(Events<K>, Pin<Box<Sleep>>)>,
 }
 
 impl<K> ListAndWatch<K>
 where
-    K: Resource + DeserializeOwned + Clone + Debug + Send + 'static,
-    K::DynamicType: Default,
+    K: Resource<DynamicType = ()> + DeserializeOwned + Clone + Debug + Send + 'static,
 {
-    async fn next(&mut self) -> watcher::Result<Event<K>> {
+    async fn next(&mut self) -> watcher::Result<Event<Decoded<K>>> {
         loop {
             let (events, end) = self.current.get_or_insert_with(|| {
                 self.relists = self.cache.relists();
@@ -57,7 +58,10 @@ where
                 event = events.next() => event,
             };
             match event {
-                Some(Ok(event)) => return Ok(event),
+                Some(Ok(event)) => {
+                    self.reporter.apply(&event);
+                    return Ok(event);
+                }
                 Some(Err(error)) => {
                     self.current = None;
                     return Err(error);

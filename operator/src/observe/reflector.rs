@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use hatrack_api::{GROUP, VERSION};
+use hatrack_client::Decoded;
 use hatrack_service::clock::since_boot;
 use hatrack_service::log::{FailureLog, chain};
 use kube::runtime::watcher::{self, Event};
@@ -69,10 +70,9 @@ impl Reflector {
     }
 
     /// Runs forever.
-    pub async fn run<K>(self, api: Api<K>)
+    pub async fn run<K>(self, api: Api<Decoded<K>>)
     where
-        K: Cached + DeserializeOwned + Clone + Debug + Send + 'static,
-        K::DynamicType: Default,
+        K: Cached<DynamicType = ()> + DeserializeOwned + Clone + Debug + Send + 'static,
     {
         let config = watcher::Config::default().timeout(self.watch_timeout);
         let (client, mut refusals) = (api.clone().into_client(), 0_u32);
@@ -85,7 +85,7 @@ impl Reflector {
         loop {
             let event = async {
                 if !is_served {
-                    self.wait_until_served::<K>(&client, || backoff.reset()).await?;
+                    self.wait_until_served::<Decoded<K>>(&client, || backoff.reset()).await?;
                 }
                 Ok(events.next().await.transpose()?)
             };
@@ -100,7 +100,7 @@ impl Reflector {
                         refusals = 0;
                         failures.log_end(&format!("watching {} again", K::KIND));
                         self.outage.end();
-                        self.update_contact::<K>(&event, &mut contact);
+                        self.update_contact(&event, &mut contact);
                     }
                     self.apply(event, &mut list);
                 }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
+use hatrack_client::Decoded;
 use hatrack_hats::World;
 use hatrack_service::log::{FailureLog, chain};
 use jiff::Timestamp;
@@ -65,7 +66,8 @@ pub trait Reconciler: Send + Sync {
 type Key = (String, String);
 
 struct Known<E> {
-    entry: E,
+    /// `None` if the object cannot be read. It is neither judged nor deleted.
+    entry: Option<E>,
     version: u64,
     /// Until when the object is skipped, because the API server has rejected a write.
     skipped: Option<Instant>,
@@ -110,7 +112,7 @@ impl<R: Reconciler> Runner<R> {
 
     async fn follow(&mut self, mut succeeded: impl FnMut()) -> Result<(), ApiError> {
         let config = watcher::Config::default().timeout(self.config.api.watch_seconds());
-        let api = Api::<R::Kind>::all(self.client.clone());
+        let api = Api::<Decoded<R::Kind>>::all(self.client.clone());
         let mut events = list_and_watch(&self.cache, api, config, self.config.api.resync.get());
         let (mut is_complete, mut next) = (false, Instant::now());
         loop {
@@ -135,10 +137,10 @@ impl<R: Reconciler> Runner<R> {
     }
 
     /// The answer to a write can come before older events of the watch.
-    fn observe(&mut self, object: R::Kind) {
+    fn observe(&mut self, object: Decoded<R::Kind>) {
         let (key, version) = (key(&object), version(&object).unwrap_or_default());
         if self.objects.get(&key).is_none_or(|known| known.version < version) {
-            self.objects.insert(key, Known { entry: R::entry(object), version, skipped: None });
+            self.objects.insert(key, Known { entry: object.whole().ok().map(R::entry), version, skipped: None });
         }
     }
 
@@ -146,8 +148,8 @@ impl<R: Reconciler> Runner<R> {
         if !self.cache.subscribe().borrow().is_synced() {
             return Ok(());
         }
-        let objects: Vec<_> = self.objects.iter().collect();
-        let entries: Vec<_> = objects.iter().map(|(_, known)| &known.entry).collect();
+        let objects: Vec<_> = self.objects.iter().filter(|(_, known)| known.entry.is_some()).collect();
+        let entries: Vec<_> = objects.iter().filter_map(|(_, known)| known.entry.as_ref()).collect();
         let mut writes = Vec::new();
         for (index, write) in self.reconciler.plan(&entries, &self.cache.world(), Timestamp::now()).await? {
             let (key, known) = objects[index];
@@ -171,7 +173,7 @@ impl<R: Reconciler> Runner<R> {
 
     async fn write(&mut self, key: &Key, version: u64, write: Write) -> Result<(), ApiError> {
         let (namespace, name) = key;
-        let api = Api::<R::Kind>::namespaced(self.client.clone(), namespace);
+        let api = Api::<Decoded<R::Kind>>::namespaced(self.client.clone(), namespace);
         let (timeout, version) = (self.config.api.request_timeout.get(), version.to_string());
         match write {
             Write::Status(status) => {

@@ -12,9 +12,9 @@ use serde_json::json;
 use super::writer::{Problem, Writer, is_ours};
 
 pub async fn reconcile(writer: &Writer, namespace: &str, name: &str) -> Result<(), Problem> {
-    let memory = writer.get::<Memory>(namespace, name).await?;
+    let memory = writer.get_whole::<Memory>(namespace, name).await?;
     let Some(memory) = memory.filter(|memory| memory.metadata.deletion_timestamp.is_none()) else { return Ok(()) };
-    let existing = writer.get::<PersistentVolumeClaim>(namespace, name).await?;
+    let existing = writer.get_rest::<PersistentVolumeClaim>(namespace, name).await?;
     let owner = writer.get::<Agent>(namespace, &memory.spec.owner).await?;
     let found = Found { owner: owner.is_some(), claim: existing.as_ref().is_some_and(is_ours) };
     let mut status = decide(&memory, found, Timestamp::now());

@@ -3,6 +3,7 @@
 use std::fmt::Debug;
 use std::time::Duration;
 
+use hatrack_client::Decoded;
 use hatrack_society::MANAGED_BY;
 use hatrack_society::workload::Invalid;
 use k8s_openapi::NamespaceResourceScope;
@@ -61,12 +62,22 @@ pub struct Writer {
 }
 
 impl Writer {
-    fn api<K: Object>(&self, beside: &impl Object) -> Api<K> {
+    fn api<K: Object>(&self, beside: &impl Object) -> Api<Decoded<K>> {
         Api::namespaced(self.client.clone(), &beside.namespace().unwrap_or_default())
     }
 
-    pub async fn get<K: Object>(&self, namespace: &str, name: &str) -> Result<Option<K>, ApiError> {
+    pub async fn get<K: Object>(&self, namespace: &str, name: &str) -> Result<Option<Decoded<K>>, ApiError> {
         with_timeout(self.timeout, Api::namespaced(self.client.clone(), namespace).get_opt(name)).await
+    }
+
+    /// An object of which only metadata and status matter: a Deployment or a claim.
+    pub async fn get_rest<K: Object>(&self, namespace: &str, name: &str) -> Result<Option<K>, ApiError> {
+        self.get(namespace, name).await?.map(Decoded::or_rest).transpose().map_err(ApiError::Unreadable)
+    }
+
+    /// An object from which something is created.
+    pub async fn get_whole<K: Object>(&self, namespace: &str, name: &str) -> Result<Option<K>, ApiError> {
+        self.get(namespace, name).await?.map(Decoded::whole).transpose().map_err(ApiError::Unreadable)
     }
 
     /// Creates or changes the object of the same name that `source` asks for.
@@ -83,7 +94,8 @@ impl Writer {
             _ => self.test_policies(source).await?,
         }
         let (api, params) = (self.api(source), client::apply(MANAGED_BY.1));
-        Ok(with_timeout(self.timeout, api.patch(&source.name_any(), &params, &Patch::Apply(wanted))).await?)
+        let stored = with_timeout(self.timeout, api.patch(&source.name_any(), &params, &Patch::Apply(wanted))).await?;
+        Ok(stored.or_rest().map_err(ApiError::Unreadable)?)
     }
 
     /// Deletes the object that `source` no longer asks for, if the controller has created it.

@@ -282,6 +282,12 @@ impl Bench {
         soon(&format!("that it is {wanted} that {user} may {attributes}"), asked).await;
     }
 
+    /// Waits until a service account of this tenant has the authority of [`Self::hat`], or has it no longer.
+    pub async fn may_create_pods(&self, account: &str, wanted: bool) {
+        let user = format!("system:serviceaccount:{}:{account}", self.namespace);
+        self.allowed(&user, &json!({"namespace": self.namespace, "resource": "pods", "verb": "create"}), wanted).await;
+    }
+
     /// Deletes a binding.
     pub async fn release(&self, binding: &HatBinding) {
         self.bindings().delete(&binding.name_any(), &DeleteParams::default()).await.unwrap();
@@ -300,7 +306,8 @@ impl Bench {
     /// The records of a binding: its transitions in order, and those of throttles.
     pub async fn records(&self, binding: &HatBinding) -> (Vec<HatSwap>, Vec<HatSwap>) {
         let uid = binding.uid().unwrap();
-        let all = self.swaps().list(&ListParams::default()).await.unwrap();
+        let of_hat = ListParams::default().fields(&format!("spec.hat={}", binding.spec.hat));
+        let all = self.swaps().list(&of_hat).await.unwrap();
         let ours = all.items.into_iter().filter(|swap| swap.spec.binding_ref.as_ref().is_some_and(|of| of.uid == uid));
         let (mut throttled, mut transitions): (Vec<_>, Vec<_>) =
             ours.partition(|swap| swap.name_any().contains("throttled"));

@@ -7,10 +7,12 @@
 
 mod announcements;
 mod applicant;
+mod author;
 mod canary;
 mod cluster;
 mod contention;
 mod enrollment;
+mod extremes;
 mod grants;
 mod life;
 mod machine;
@@ -26,3 +28,5 @@ mod refusal;
 mod released;
 mod rights;
 mod takeover;
+mod unlisted;
+mod unreadable;

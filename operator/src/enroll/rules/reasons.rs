@@ -128,6 +128,9 @@ pub enum WaitReason {
     Fence(String),
     #[error("{0}")]
     Unknown(&'static str),
+    /// The ClusterNode cannot be read.
+    #[error("{0}")]
+    Unreadable(String),
 }
 
 impl WaitReason {
@@ -137,6 +140,7 @@ impl WaitReason {
             Self::TooMany { .. } => "TooMany",
             Self::Fence(_) => "Fence",
             Self::Unknown(_) => "Unknown",
+            Self::Unreadable(_) => "Unreadable",
         }
     }
 }

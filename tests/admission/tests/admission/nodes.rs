@@ -184,6 +184,22 @@ async fn a_lease_is_renewed_where_it_belongs_and_keeps_its_transitions() {
 }
 
 #[tokio::test]
+async fn times_of_a_lease_are_bounded() {
+    let node = Node::with_wide_access(&installed().await).await;
+    let apply = async |field: &str, day: &str| {
+        node.apply_lease(SYSTEM_NAMESPACE, &node.name, json!({field: format!("{day}T23:59:59.000000Z")})).await
+    };
+    for field in ["renewTime", "acquireTime"] {
+        for day in ["9999-12-31", "3000-01-01", "0000-01-01"] {
+            apply(field, day).await.is_forbidden("must be between the years 1900 and 2999");
+        }
+        for day in ["1970-01-01", "2999-12-31"] {
+            apply(field, day).await.is_allowed();
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_kubelet_keeps_its_own_lease_and_writes_no_cluster_node() {
     let plane = installed().await;
     let node = Node::with_wide_access(&plane).await;

@@ -1,0 +1,100 @@
+//! Grants that must not exist any more, whether or not the end of their binding could be written.
+//!
+//! A lapse follows from one binding alone, so it needs no complete [`World`].
+
+use std::collections::BTreeSet;
+
+use hatrack_api::hat_binding::{HatBinding, Phase, VerdictAction};
+use jiff::Timestamp;
+
+use crate::authority::{READING, is_system};
+use crate::objects::status_of;
+use crate::supervision::current_verdict;
+use crate::types::{Grant, Listed, Scope, Uid};
+use crate::world::{Id, World};
+
+/// A grant that has to be withdrawn.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub struct Lapse {
+    /// UID of the binding.
+    pub binding: Uid,
+    /// Name of the hat.
+    pub hat: String,
+    /// Scope of the grant.
+    pub scope: Scope,
+    /// Whether the grant was observed. Otherwise it may exist.
+    pub is_observed: bool,
+}
+
+/// The grants that have lapsed, the most urgent first.
+pub fn lapses(world: &World, now: Timestamp, listed: Listed) -> Vec<Lapse> {
+    let is_due = |id: &Id, grant: &Grant| match world.bound(id) {
+        Some(_) => has_lapsed(world, grant, now),
+        None => listed.bindings || has_ended_by_records(world, id, now),
+    };
+    let observed = world.grants.iter().filter(|((id, _), grant)| is_due(id, grant)).map(|(_, grant)| Lapse {
+        binding: grant.binding.clone(),
+        hat: grant.hat.clone(),
+        scope: grant.scope.clone(),
+        is_observed: true,
+    });
+    let mut lapses: Vec<Lapse> = observed.collect();
+    if listed.grants {
+        return lapses;
+    }
+    let mut over: Vec<_> = world.bindings.iter().filter(|(id, binding)| is_over(world, id, binding, now)).collect();
+    over.sort_by_key(|(_, binding)| !status_of(binding).phase.is_worn());
+    for (id, binding) in over {
+        let lapse = |scope| Lapse { binding: id.to_string(), hat: binding.spec.hat.clone(), scope, is_observed: false };
+        lapses.extend(possible_scopes(world, binding).into_iter().map(lapse));
+    }
+    lapses
+}
+
+/// Whether a grant gives more than its binding may have now.
+pub fn has_lapsed(world: &World, grant: &Grant, now: Timestamp) -> bool {
+    let id = Id::from(grant.binding.as_str());
+    let writes = || grant.rules.iter().flat_map(|rule| &rule.verbs).any(|verb| !READING.contains(&verb.as_str()));
+    world.bound(&id).is_none_or(|binding| {
+        is_over(world, &id, binding, now) || (status_of(binding).phase != Phase::Active && writes())
+    })
+}
+
+/// The next time at which a grant can lapse without a change of the world; `None` if there is none.
+pub fn next_lapse(world: &World, now: Timestamp) -> Option<Timestamp> {
+    let worn = world.bindings.values().filter(|binding| status_of(binding).phase.is_worn());
+    let times = worn.flat_map(|binding| {
+        [status_of(binding).expires_at.as_ref().map(|time| time.0), current_verdict(binding, now).next]
+    });
+    times.flatten().filter(|time| *time > now).min()
+}
+
+/// Whether the authority that the status of a binding shows has ended.
+fn is_over(world: &World, id: &Id, binding: &HatBinding, now: Timestamp) -> bool {
+    let (status, verdict) = (status_of(binding), current_verdict(binding, now));
+    !status.phase.is_worn()
+        || binding.metadata.deletion_timestamp.is_some()
+        || status.expires_at.as_ref().is_some_and(|ends| ends.0 <= now)
+        || verdict.with(VerdictAction::Revoke).is_some()
+        || (status.phase == Phase::Active && verdict.with(VerdictAction::Probation).is_some())
+        || world.unreadable_binding(id).is_some()
+}
+
+/// The same by the last record, while the bindings cannot be listed.
+fn has_ended_by_records(world: &World, id: &Id, now: Timestamp) -> bool {
+    let outcome = world.records.after(id, 0).last().and_then(|(_, swap)| swap.spec.outcome.as_ref());
+    outcome.is_some_and(|last| !last.phase.is_worn() || last.expires_at.as_ref().is_some_and(|ends| ends.0 <= now))
+}
+
+/// The scopes in which a binding may have grants, for when these cannot be listed.
+pub(crate) fn possible_scopes(world: &World, binding: &HatBinding) -> BTreeSet<Scope> {
+    let status = status_of(binding);
+    if status.bound_at.is_none() || binding.service_account().is_none() {
+        return BTreeSet::new();
+    }
+    let of_hat = world.hat(&binding.spec.hat).map(|hat| &hat.spec.authority);
+    let named = status.effective_authority.iter().chain(of_hat).flat_map(|authority| &authority.namespaces);
+    let namespaces = named.chain(&binding.metadata.namespace).filter(|namespace| !is_system(namespace));
+    namespaces.cloned().map(Scope::Namespace).chain([Scope::Cluster]).collect()
+}
