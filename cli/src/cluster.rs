@@ -194,7 +194,7 @@ impl Cluster {
         }
     }
 
-    /// Changes `spec` of a binding, and retries if others change it at the same time. `change` returns `None` if there is nothing to do.
+    /// Adds co-signatures or verdicts to a binding, and retries if others change it at the same time. `change` returns `None` if there is nothing to do.
     pub async fn update_binding(
         &self,
         namespace: &str,
@@ -215,7 +215,7 @@ impl Cluster {
                 loop {
                     let old = kubernetes.binding(namespace, name).await?.ok_or_else(not_found)?;
                     let Some(spec) = change(&old)? else { return Ok(old) };
-                    match kubernetes.update_binding(&HatBinding { spec, ..old }).await {
+                    match kubernetes.update_binding(&old, &spec).await {
                         Err(error) if error.is_conflict() && attempt < MAX_ATTEMPTS => attempt += 1,
                         updated => return Ok(updated?),
                     }

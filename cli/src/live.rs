@@ -227,9 +227,10 @@ async fn forward<K: Pictured>(
             Ok(change) => change,
         };
         *pause = RETRY_PAUSES.0;
-        let only = only.map(str::to_owned);
+        let (only, unreadable) = (only.map(str::to_owned), watch.unreadable());
         let apply = |picture: &mut Picture| {
             picture.limit::<K>(only);
+            picture.set_unreadable::<K>(unreadable, clock::now());
             picture.apply(change, clock::now());
         };
         changes.send(Message::Change(Box::new(apply))).await.ok()?;

@@ -16,6 +16,8 @@ mod namespace;
 mod proposals;
 #[path = "kubernetes/tokens.rs"]
 mod tokens;
+#[path = "kubernetes/unreadable.rs"]
+mod unreadable;
 #[path = "kubernetes/wearing.rs"]
 mod wearing;
 

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::Config;
 use ring::digest;
-use serde::{Deserialize, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 use tempfile::NamedTempFile;
 
 use super::kind::Kind;
@@ -54,7 +54,7 @@ impl Copies {
     pub fn keep<K: Kind>(&self, objects: &[K], seen_at: Timestamp) {
         let (Some(folder), Some(file)) = (&self.folder, self.file::<K>()) else { return };
         let is_new = !folder.exists();
-        _ = write(&file, &Stored { seen_at, items: Items(objects) });
+        _ = write(&file, &Stored { seen_at, items: objects });
         if is_new {
             sweep(folder, seen_at);
         }
@@ -152,19 +152,6 @@ fn write(file: &Path, content: &impl Serialize) -> io::Result<()> {
     Ok(())
 }
 
-/// Objects without `managedFields`, which make up half of the text and are not shown.
-struct Items<'a, K>(&'a [K]);
-
-impl<K: Kind> Serialize for Items<'_, K> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_seq(self.0.iter().map(|object| {
-            let mut object = object.clone();
-            object.meta_mut().managed_fields = None;
-            object
-        }))
-    }
-}
-
 /// `XDG_CACHE_HOME`, or else `~/.cache`. A relative path is ignored, as the XDG specification demands.
 fn cache_folder() -> Option<PathBuf> {
     let path = |name| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
@@ -190,7 +177,6 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     use hatrack_api::ClusterNode;
-    use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
     use kube::config::AuthInfo;
 
     use super::*;
@@ -207,14 +193,11 @@ mod tests {
 
     fn node(name: &str) -> ClusterNode {
         let spec = serde_json::from_value(serde_json::json!({"class": "worker"})).unwrap();
-        let mut node = ClusterNode::new(name, spec);
-        node.metadata.managed_fields = Some(vec![ManagedFieldsEntry::default()]);
-        node
+        ClusterNode::new(name, spec)
     }
 
     fn names(known: &LastKnown<Vec<ClusterNode>>) -> String {
         let names = |nodes: &Vec<ClusterNode>, _| {
-            assert!(nodes.iter().all(|node| node.metadata.managed_fields.is_none()));
             Ok::<_, ()>(nodes.iter().map(|node| node.metadata.name.clone().unwrap()).collect())
         };
         known.text(names).unwrap()

@@ -40,9 +40,14 @@ pub trait Kind:
 
     /// The name, with the namespace if there is one: `default/mine`.
     fn key(&self) -> String {
-        match self.namespace() {
-            Some(namespace) if Self::IS_NAMESPACED => format!("{namespace}/{}", self.name_any()),
-            _ => self.name_any(),
+        Self::key_of(self)
+    }
+
+    /// The same for any form of an object of this kind.
+    fn key_of(object: &impl ResourceExt) -> String {
+        match object.namespace() {
+            Some(namespace) if Self::IS_NAMESPACED => format!("{namespace}/{}", object.name_any()),
+            _ => object.name_any(),
         }
     }
 }

@@ -4,23 +4,26 @@ mod node_change;
 mod society;
 mod targets;
 mod tokens;
+mod unreadable;
 
 use std::fmt::Debug;
 use std::io;
 use std::time::Duration;
 
 use hatrack_api::hat_binding::FINALIZER;
-use hatrack_api::{ClusterNode, HatBinding, HatSwap, SYSTEM_NAMESPACE};
+use hatrack_api::{ClusterNode, HatBinding, HatBindingSpec, HatSwap, SYSTEM_NAMESPACE};
+use hatrack_client::{Decoded, Flaw, connect_as_configured};
 use k8s_openapi::api::authentication::v1::SelfSubjectReview;
 use k8s_openapi::api::authorization::v1::{ResourceAttributes, SelfSubjectAccessReview, SelfSubjectAccessReviewSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams, Preconditions};
+use kube::api::{DeleteParams, GetParams, ListParams, Patch, PatchParams, PostParams, Preconditions};
 use kube::config::KubeconfigError;
 use kube::runtime::watcher;
-use kube::{Api, Client, Config, ResourceExt};
+use kube::{Api, Client, Config, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
-use serde_json::json;
+use serde_json::{Value, json};
 
+use self::unreadable::Flaws;
 use super::copies::Copies;
 use super::kind::{Kind, Namespaced};
 use super::request::HatRequest;
@@ -63,6 +66,7 @@ pub struct Kubernetes {
     client: Client,
     /// A client without a read timeout, because a watch is silent while nothing changes.
     watch_client: Client,
+    flaws: Flaws,
     pub address: Address,
     /// Name of the context, or the address of the API server.
     pub name: String,
@@ -100,6 +104,15 @@ pub enum Error {
         #[source]
         source: BoxError,
     },
+    /// The answer is not what was asked for.
+    #[error("failed to {action}: the answer cannot be parsed")]
+    Unparsable {
+        action: &'static str,
+        #[source]
+        source: serde_json::Error,
+    },
+    #[error(transparent)]
+    Unreadable(Flaw),
     /// The request could not be made, or its answer not be used.
     #[error("failed to {action}")]
     Failed {
@@ -134,7 +147,7 @@ impl Error {
     /// Whether a later attempt may succeed.
     pub fn is_transient(&self) -> bool {
         match self {
-            Self::NoCluster | Self::Kubeconfig(_) => false,
+            Self::NoCluster | Self::Kubeconfig(_) | Self::Unparsable { .. } | Self::Unreadable(_) => false,
             Self::Refused { source, .. } => source.code == TOO_MANY_REQUESTS || source.code >= SERVER_ERROR,
             Self::Unanswered { .. } | Self::Failed { .. } => true,
         }
@@ -145,7 +158,11 @@ impl Error {
         match self {
             Self::Unanswered { .. } => true,
             Self::Refused { source, .. } => source.code == TOO_MANY_REQUESTS || source.code >= SERVER_ERROR,
-            Self::NoCluster | Self::Kubeconfig(_) | Self::Failed { .. } => false,
+            Self::NoCluster
+            | Self::Kubeconfig(_)
+            | Self::Unparsable { .. }
+            | Self::Unreadable(_)
+            | Self::Failed { .. } => false,
         }
     }
 
@@ -198,6 +215,8 @@ impl Error {
             }
             Self::Kubeconfig(_) => Some("run `kubectl config view` to see the kubeconfig".to_owned()),
             Self::Refused { source, .. } => source.hint(),
+            Self::Unparsable { .. } => None,
+            Self::Unreadable(flaw) => Some(format!("run `{}`", flaw.remedy())),
             Self::Unanswered { .. } | Self::Failed { .. } => {
                 Some("make sure that the API server in the kubeconfig is running and reachable".to_owned())
             }
@@ -292,10 +311,10 @@ impl Kubernetes {
         let server = config.cluster_url.to_string().trim_end_matches('/').to_owned();
         let address = Address { server, ca_certificates: config.root_cert.clone().unwrap_or_default() };
         let unusable = |error| Error::Kubeconfig(hatrack_client::kubeconfig::without_secrets(error).into());
-        let watch_client = Client::try_from(config.clone()).map_err(unusable)?;
+        let watch_client = connect_as_configured(config.clone()).map_err(unusable)?;
         (config.read_timeout, config.reset_reader_on_write) = (Some(limits.read), true);
-        let client = Client::try_from(config).map_err(unusable)?;
-        Ok(Self { config: kept, copies, client, watch_client, address, name, namespace })
+        let client = connect_as_configured(config).map_err(unusable)?;
+        Ok(Self { config: kept, copies, client, watch_client, flaws: Flaws::default(), address, name, namespace })
     }
 
     /// Keeps a complete list for the time when the API server is away.
@@ -316,19 +335,19 @@ impl Kubernetes {
         answer
     }
 
-    fn api<K: Kind>(&self) -> Api<K> {
+    fn api<K: Kind>(&self) -> Api<Decoded<K>> {
         Api::all(self.client.clone())
     }
 
-    fn bindings_api(&self, namespace: Option<&str>) -> Api<HatBinding> {
+    fn bindings_api(&self, namespace: Option<&str>) -> Api<Decoded<HatBinding>> {
         within(&self.client, namespace)
     }
 
-    pub fn watch_api<K: Kind>(&self) -> Api<K> {
+    pub fn watch_api<K: Kind>(&self) -> Api<Decoded<K>> {
         Api::all(self.watch_client.clone())
     }
 
-    pub fn watch_records_api(&self) -> Api<HatSwap> {
+    pub fn watch_records_api(&self) -> Api<Decoded<HatSwap>> {
         Api::namespaced(self.watch_client.clone(), SYSTEM_NAMESPACE)
     }
 
@@ -337,30 +356,38 @@ impl Kubernetes {
         self.client.apiserver_version().await.map(drop).map_err(failed("reach the API server"))
     }
 
+    async fn list_of<K: Kind>(&self, api: &Api<Decoded<K>>) -> Result<Vec<K>, Error> {
+        Ok(self.flaws.shown(api.list(&ListParams::default()).await.map_err(failed(K::LIST))?.items))
+    }
+
+    async fn get_of<K: Kind>(&self, api: &Api<Decoded<K>>, name: &str) -> Result<Option<K>, Error> {
+        api.get_opt(name).await.map_err(failed(K::GET))?.map(|object| self.flaws.one(object)).transpose()
+    }
+
     /// All objects of a kind, sorted by name.
     pub async fn list<K: Kind>(&self) -> Result<Vec<K>, Error> {
-        self.keep(list(&self.api::<K>()).await)
+        self.keep(self.list_of(&self.api::<K>()).await)
     }
 
     /// The bindings in a namespace, or in all namespaces, sorted by namespace and name.
     pub async fn list_bindings(&self, namespace: Option<&str>) -> Result<Vec<HatBinding>, Error> {
-        let found = list(&self.bindings_api(namespace)).await;
+        let found = self.list_of(&self.bindings_api(namespace)).await;
         if namespace.is_none() { self.keep(found) } else { found }
     }
 
     pub async fn binding(&self, namespace: &str, name: &str) -> Result<Option<HatBinding>, Error> {
-        self.bindings_api(Some(namespace)).get_opt(name).await.map_err(failed("get the binding"))
+        self.get_of(&self.bindings_api(Some(namespace)), name).await
     }
 
     /// An object of a cluster-scoped kind.
     pub async fn get<K: Kind>(&self, name: &str) -> Result<Option<K>, Error> {
-        self.checked::<K, _>(self.api::<K>().get_opt(name).await.map_err(failed(K::GET)))
+        self.checked::<K, _>(self.get_of(&self.api::<K>(), name).await)
     }
 
     /// All objects that the scheduler needs.
     pub async fn snapshot(&self) -> Result<Snapshot, Error> {
-        let records: Api<HatSwap> = Api::namespaced(self.client.clone(), SYSTEM_NAMESPACE);
-        let swaps = async { self.keep(list(&records).await) };
+        let records: Api<Decoded<HatSwap>> = Api::namespaced(self.client.clone(), SYSTEM_NAMESPACE);
+        let swaps = async { self.keep(self.list_of(&records).await) };
         let (hats, bindings, swaps, policies, nodes) =
             tokio::try_join!(self.list(), self.list(), swaps, self.list(), self.list())?;
         Ok(Snapshot { hats, bindings, swaps, policies, nodes, ..Snapshot::default() })
@@ -390,11 +417,10 @@ impl Kubernetes {
         Ok(review.status.is_some_and(|status| status.allowed))
     }
 
-    /// Creates a binding.
     /// Creates a binding with the finalizer, so that the operator need not write it.
     pub async fn request(&self, request: &HatRequest) -> Result<HatBinding, Error> {
         let params = PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
-        let bindings = self.bindings_api(Some(&request.namespace));
+        let bindings: Api<HatBinding> = Api::namespaced(self.client.clone(), &request.namespace);
         let mut binding = request.binding();
         binding.finalizers_mut().push(FINALIZER.to_owned());
         let created = match bindings.create(&params, &binding).await {
@@ -415,11 +441,26 @@ impl Kubernetes {
         delete(&bindings, &binding.name_any(), &params, "delete the binding").await.map(drop)
     }
 
-    /// Replaces a binding. Fails with a conflict if it has changed since it was read.
-    pub async fn update_binding(&self, binding: &HatBinding) -> Result<HatBinding, Error> {
+    /// Adds the co-signatures and verdicts that `spec` has beyond those of the binding. Fails with a conflict if that has changed since it was
+    /// read. The entries of others are immutable, so they go back as the text that they are: a parsed time loses its fraction.
+    pub async fn update_binding(&self, binding: &HatBinding, spec: &HatBindingSpec) -> Result<HatBinding, Error> {
         let params = PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
-        let bindings = self.bindings_api(binding.namespace().as_deref());
-        bindings.replace(&binding.name_any(), &params, binding).await.map_err(failed("change the binding"))
+        let (name, bindings) =
+            (binding.name_any(), kube::core::Request::new(HatBinding::url_path(&(), binding.namespace().as_deref())));
+        let replace = async {
+            let get = bindings.get(&name, &GetParams::default()).map_err(kube::Error::BuildRequest)?;
+            let mut stored: serde_json::Map<String, Value> = self.client.request(get).await?;
+            if let Some(Value::Object(metadata)) = stored.get_mut("metadata") {
+                metadata.insert("resourceVersion".to_owned(), json!(binding.resource_version()));
+            }
+            if let Some(Value::Object(stored)) = stored.get_mut("spec") {
+                append(stored, "cosignedBy", spec.cosigned_by.iter().skip(binding.spec.cosigned_by.len()));
+                append(stored, "verdicts", spec.verdicts.iter().skip(binding.spec.verdicts.len()));
+            }
+            let put = bindings.replace(&name, &params, Value::Object(stored).to_string().into_bytes());
+            self.client.request(put.map_err(kube::Error::BuildRequest)?).await
+        };
+        self.flaws.one(replace.await.map_err(failed("change the binding"))?)
     }
 
     /// Writes `spec` of a node as the user, then `status` as the agent.
@@ -442,10 +483,8 @@ impl Kubernetes {
         let mut node = ClusterNode::new(&registration.name, registration.spec.clone());
         node.metadata.labels = Some(registration.labels.clone());
         let params = PatchParams::apply(FIELD_MANAGER);
-        self.api::<ClusterNode>()
-            .patch(&registration.name, &params, &Patch::Apply(&node))
-            .await
-            .map_err(failed("register the node"))
+        let patched = self.api::<ClusterNode>().patch(&registration.name, &params, &Patch::Apply(&node)).await;
+        self.flaws.one(patched.map_err(failed("register the node"))?)
     }
 
     async fn apply_status(&self, registration: &Registration, node: &ClusterNode) -> Result<ClusterNode, Error> {
@@ -464,7 +503,7 @@ impl Kubernetes {
         });
         let params = PatchParams::apply(AGENT_FIELD_MANAGER);
         let patched = self.api::<ClusterNode>().patch_status(&registration.name, &params, &Patch::Apply(&apply)).await;
-        patched.map_err(failed("write the status of the node"))
+        self.flaws.one(patched.map_err(failed("write the status of the node"))?)
     }
 }
 
@@ -487,15 +526,23 @@ async fn config(context: Option<&str>) -> Result<(Config, String), Error> {
     }
 }
 
-fn within<K: Namespaced>(client: &Client, namespace: Option<&str>) -> Api<K> {
+fn within<K: Namespaced>(client: &Client, namespace: Option<&str>) -> Api<Decoded<K>> {
     match namespace {
         Some(namespace) => Api::namespaced(client.clone(), namespace),
         None => Api::all(client.clone()),
     }
 }
 
-async fn list<K: Kind>(api: &Api<K>) -> Result<Vec<K>, Error> {
-    Ok(api.list(&ListParams::default()).await.map_err(failed(K::LIST))?.items)
+fn append(
+    object: &mut serde_json::Map<String, Value>,
+    field: &str,
+    entries: impl Iterator<Item = impl serde::Serialize>,
+) {
+    for entry in entries {
+        if let Value::Array(list) = object.entry(field).or_insert_with(|| json!([])) {
+            list.push(json!(entry));
+        }
+    }
 }
 
 /// Deletes an object. Returns `false` if it does not exist.
@@ -531,6 +578,7 @@ fn failed(action: &'static str) -> impl FnOnce(kube::Error) -> Error {
         source @ (kube::Error::HyperError(_) | kube::Error::ReadEvents(_)) => {
             Error::Unanswered { action, source: source.into() }
         }
+        kube::Error::SerdeError(source) => Error::Unparsable { action, source },
         source => Error::Failed { action, source: source.into() },
     }
 }

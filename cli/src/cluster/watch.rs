@@ -1,6 +1,6 @@
 //! Watches the objects of a cluster.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
 use std::path::PathBuf;
@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::BoxStream;
+use hatrack_client::Decoded;
 use kube::Api;
 use kube::runtime::watcher::{self, Event};
 use kube::runtime::{WatchStreamExt, watcher as watch_api};
@@ -46,6 +47,14 @@ impl<K: Kind> Watch<K> {
         match self {
             Self::Folder(watch) => watch.next().await,
             Self::Kubernetes(watch) => watch.next().await,
+        }
+    }
+
+    /// The objects that cannot be read, by key, each with its message. The changes have the rest of them, or lack them.
+    pub fn unreadable(&self) -> BTreeMap<String, String> {
+        match self {
+            Self::Folder(_) => BTreeMap::new(),
+            Self::Kubernetes(watch) => watch.unreadable.clone(),
         }
     }
 }
@@ -154,21 +163,22 @@ fn readable(descriptor: OwnedFd) -> io::Result<AsyncFd<OwnedFd>> {
 
 /// Lists objects at an API server, then watches them.
 pub struct KubernetesWatch<K> {
-    events: BoxStream<'static, watcher::Result<Event<K>>>,
+    events: BoxStream<'static, watcher::Result<Event<Decoded<K>>>>,
     listed: Vec<K>,
+    unreadable: BTreeMap<String, String>,
     started: bool,
 }
 
 impl<K: Kind> KubernetesWatch<K> {
     /// `name` restricts the watch to one object.
-    pub fn open(api: Api<K>, name: Option<&str>) -> Self {
+    pub fn open(api: Api<Decoded<K>>, name: Option<&str>) -> Self {
         let config = watcher::Config::default();
         let config = match name {
             Some(name) => config.fields(&format!("metadata.name={name}")),
             None => config,
         };
         let events = watch_api(api, config).default_backoff().boxed();
-        Self { events, listed: Vec::new(), started: false }
+        Self { events, listed: Vec::new(), unreadable: BTreeMap::new(), started: false }
     }
 
     async fn next(&mut self) -> anyhow::Result<Change<K>> {
@@ -188,17 +198,36 @@ impl<K: Kind> KubernetesWatch<K> {
         }
     }
 
-    fn take(&mut self, event: Event<K>) -> Option<Change<K>> {
+    fn take(&mut self, event: Event<Decoded<K>>) -> Option<Change<K>> {
         match event {
-            Event::Init => self.listed.clear(),
-            Event::InitApply(object) => self.listed.push(object),
+            Event::Init => (self.listed, self.unreadable) = Default::default(),
+            Event::InitApply(object) => {
+                let object = self.read(object);
+                self.listed.extend(object);
+            }
             Event::InitDone => {
                 self.started = true;
                 return Some(Change::All(std::mem::take(&mut self.listed)));
             }
-            Event::Apply(object) => return Some(Change::Applied(Box::new(object))),
-            Event::Delete(object) => return Some(Change::Deleted(object.key())),
+            Event::Apply(object) => {
+                let key = K::key_of(&object);
+                return Some(
+                    self.read(object).map_or(Change::Deleted(key), |object| Change::Applied(Box::new(object))),
+                );
+            }
+            Event::Delete(object) => {
+                self.unreadable.remove(&K::key_of(&object));
+                return Some(Change::Deleted(K::key_of(&object)));
+            }
         }
         None
+    }
+
+    fn read(&mut self, object: Decoded<K>) -> Option<K> {
+        match object.flaw() {
+            Some(flaw) => self.unreadable.insert(K::key_of(&object), flaw.with_remedy()),
+            None => self.unreadable.remove(&K::key_of(&object)),
+        };
+        object.or_rest().ok()
     }
 }

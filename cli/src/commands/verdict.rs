@@ -13,6 +13,9 @@ use crate::identity;
 use crate::output::Printer;
 use crate::view::wearer;
 
+/// An own verdict that is dated more seconds ahead is meant for later, and does not delay a new one.
+const MAX_AHEAD: i64 = 60;
+
 pub async fn run(options: &Verdict, printer: &Printer) -> anyhow::Result<Exit> {
     let cluster = Cluster::open(&options.cluster).await?;
     let me = identity::of(&cluster, &options.identity).await?.spiffe_id;
@@ -23,7 +26,10 @@ pub async fn run(options: &Verdict, printer: &Printer) -> anyhow::Result<Exit> {
         let mut spec = binding.spec.clone();
         // Verdicts have whole seconds, and a supervisor has at most one per second.
         let own = spec.verdicts.iter().filter(|verdict| verdict.by == me).map(|verdict| verdict.at.0.as_second());
-        let at = own.max().map_or(now.as_second(), |last| now.as_second().max(last + 1));
+        let at = own
+            .filter(|at| *at <= now.as_second() + MAX_AHEAD)
+            .max()
+            .map_or(now.as_second(), |last| now.as_second().max(last + 1));
         spec.verdicts.push(Entry {
             by: me.clone(),
             action: options.action.0,
@@ -51,5 +57,5 @@ pub async fn run(options: &Verdict, printer: &Printer) -> anyhow::Result<Exit> {
 
 /// A second verdict within the same second is dated one second ahead.
 fn effective_at(judged: &HatBinding, me: &str) -> Option<Timestamp> {
-    judged.spec.verdicts.iter().filter(|verdict| verdict.by == me).map(|verdict| verdict.at.0).max()
+    judged.spec.verdicts.iter().filter(|verdict| verdict.by == me).map(|verdict| verdict.at.0).next_back()
 }

@@ -37,8 +37,13 @@ pub async fn run<K: Kind>(
 ) -> anyhow::Result<Exit> {
     let mut watcher = Watcher { view, format, printer, known: BTreeMap::new(), started: false };
     let mut last_error = None;
+    let mut named = BTreeMap::new();
     loop {
-        match watch.next().await? {
+        let change = watch.next().await?;
+        let unreadable = watch.unreadable();
+        unreadable.iter().filter(|(key, _)| !named.contains_key(*key)).for_each(|(_, why)| printer.note(why));
+        named = unreadable;
+        match change {
             Change::All(objects) => {
                 if last_error.take().is_some() {
                     printer.ok("the connection to the cluster is back");
@@ -46,6 +51,7 @@ pub async fn run<K: Kind>(
                 watcher.all(objects)?;
             }
             Change::Applied(object) => watcher.applied(&object)?,
+            Change::Deleted(key) if named.contains_key(&key) => {}
             Change::Deleted(key) => watcher.deleted(&key)?,
             // The same error is reported once, not at every attempt.
             Change::Error(error) => {

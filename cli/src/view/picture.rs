@@ -48,6 +48,8 @@ pub struct Objects<K> {
     pub(super) source: Source,
     /// The only namespace in which the user may list them.
     pub(super) only: Option<String>,
+    /// Why objects cannot be read, by key. `all` has the rest of them, or lacks them.
+    pub(super) unreadable: BTreeMap<String, String>,
     /// Whether the list has been live since the start.
     was_live: bool,
     /// Whether the list has changed since it was last saved.
@@ -56,7 +58,14 @@ pub struct Objects<K> {
 
 impl<K> Default for Objects<K> {
     fn default() -> Self {
-        Self { all: Vec::new(), source: Source::Awaited, only: None, was_live: false, is_unsaved: false }
+        Self {
+            all: Vec::new(),
+            source: Source::Awaited,
+            only: None,
+            unreadable: BTreeMap::new(),
+            was_live: false,
+            is_unsaved: false,
+        }
     }
 }
 
@@ -219,7 +228,9 @@ impl Picture {
             Change::Deleted(key) => {
                 if let Ok(index) = objects.position(&key) {
                     let old = objects.all.remove(index);
-                    note(&key, K::describe(Some(&old), None));
+                    if !objects.unreadable.contains_key(&key) {
+                        note(&key, K::describe(Some(&old), None));
+                    }
                 }
             }
             Change::Error(error) => return self.fail::<K>(&error, false, now),
@@ -254,6 +265,32 @@ impl Picture {
     /// The list of a kind is that of one namespace, or of all.
     pub fn limit<K: Pictured>(&mut self, namespace: Option<String>) {
         K::objects(self).only = namespace;
+    }
+
+    /// Sets the objects of a kind that cannot be read. Each new one is an event.
+    pub fn set_unreadable<K: Pictured>(&mut self, unreadable: BTreeMap<String, String>, now: Timestamp) {
+        let before = std::mem::replace(&mut K::objects(self).unreadable, unreadable.clone());
+        for (about, text) in unreadable.into_iter().filter(|(key, _)| !before.contains_key(key)) {
+            self.events.push_front(Event { at: now, kind: K::NOUN, about, text });
+        }
+    }
+
+    /// Why the last request failed, or else the first object that cannot be read. Empty if all is well.
+    pub(super) fn problem(&self) -> &str {
+        let Self { nodes, hats, bindings, policies, records, agents, umwelts, signals, proposals, .. } = self;
+        let kinds = [
+            &nodes.unreadable,
+            &hats.unreadable,
+            &bindings.unreadable,
+            &policies.unreadable,
+            &records.unreadable,
+            &agents.unreadable,
+            &umwelts.unreadable,
+            &signals.unreadable,
+            &proposals.unreadable,
+        ];
+        let first = kinds.into_iter().flat_map(BTreeMap::values).next();
+        first.filter(|_| self.trouble.is_empty()).unwrap_or(&self.trouble)
     }
 
     /// The cluster has not answered since a time.

@@ -45,7 +45,7 @@ pub fn draw(frame: &mut Frame<'_>, picture: &Picture, look: &Look, setting: &Set
     let columns = columns(screen, look.panel());
     let rows = |panel| if columns.concat().contains(&panel) { painter.rows(panel) } else { Vec::new() };
     let rows = Panel::ALL.map(rows);
-    let trouble = clean(&picture.trouble);
+    let trouble = clean(picture.problem());
     let head = if trouble.is_empty() { 1 } else { 2 };
     let arrangement = arrange(screen, head, look.panel(), |panel| rows[panel as usize].len());
     let Some(footer) = arrangement.footer else { return };
@@ -68,7 +68,7 @@ pub fn draw(frame: &mut Frame<'_>, picture: &Picture, look: &Look, setting: &Set
 /// The first line of the text output: how current the picture is, the counts, and why it is not live.
 pub fn summary(picture: &Picture, now: Timestamp, zone: &TimeZone) -> String {
     let line: String = headline(picture, now, zone).into_iter().map(|(text, _)| text).collect();
-    format!("{line}{}", clean(&picture.trouble)).trim().to_owned()
+    format!("{line}{}", clean(picture.problem())).trim().to_owned()
 }
 
 struct Painter<'a> {

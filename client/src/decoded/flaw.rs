@@ -3,6 +3,7 @@
 use std::fmt;
 
 use hatrack_api::access::OPERATOR_USER;
+use hatrack_service::untrusted::clean_to;
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::Resource;
 use kube::core::ObjectMeta;
@@ -116,7 +117,7 @@ impl fmt::Display for Flaw {
 impl std::error::Error for Flaw {}
 
 fn quoted(text: &str) -> String {
-    text.escape_debug().take(MAX_QUOTED).collect()
+    clean_to(text, MAX_QUOTED)
 }
 
 /// One word for a shell.

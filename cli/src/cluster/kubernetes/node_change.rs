@@ -2,6 +2,7 @@
 
 use hatrack_api::cluster_node::NodeLease;
 use hatrack_api::{ClusterNode, SYSTEM_NAMESPACE, access};
+use hatrack_client::Decoded;
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding};
 use kube::api::{DeleteParams, Patch, PatchParams, Preconditions};
 use kube::{Api, ResourceExt};
@@ -25,7 +26,7 @@ impl Kubernetes {
         let role = access::node_role_name(&name);
         let bindings: Api<ClusterRoleBinding> = Api::all(self.client.clone());
         let roles: Api<ClusterRole> = Api::all(self.client.clone());
-        let leases: Api<NodeLease> = Api::namespaced(self.client.clone(), SYSTEM_NAMESPACE);
+        let leases: Api<Decoded<NodeLease>> = Api::namespaced(self.client.clone(), SYSTEM_NAMESPACE);
         let preconditions = Preconditions { uid: node.uid(), resource_version: None };
         let this_node = DeleteParams { preconditions: Some(preconditions), ..DeleteParams::default() };
         let any = DeleteParams::default();

@@ -3,20 +3,21 @@
 use hatrack_api::agent::HealthReport;
 use hatrack_api::proposal::{ProposalResult, Review};
 use hatrack_api::{Agent, GROUP, Proposal, VERSION};
+use hatrack_client::Decoded;
 use hatrack_society::gate::{FORGERY_REFUSED, forgery};
 use kube::api::{ListParams, Patch, PatchParams, PostParams};
 use kube::{Api, ResourceExt};
 use serde_json::json;
 
-use super::{Error, FIELD_MANAGER, Kubernetes, failed, list, within};
+use super::{Error, FIELD_MANAGER, Kubernetes, failed, within};
 use crate::cluster::kind::{Kind, Namespaced};
 
 impl Kubernetes {
-    fn api_in<K: Namespaced>(&self, namespace: Option<&str>) -> Api<K> {
+    fn api_in<K: Namespaced>(&self, namespace: Option<&str>) -> Api<Decoded<K>> {
         within(&self.client, namespace)
     }
 
-    pub fn watch_api_in<K: Namespaced>(&self, namespace: Option<&str>) -> Api<K> {
+    pub fn watch_api_in<K: Namespaced>(&self, namespace: Option<&str>) -> Api<Decoded<K>> {
         within(&self.watch_client, namespace)
     }
 
@@ -31,18 +32,18 @@ impl Kubernetes {
     }
 
     pub async fn list_in<K: Namespaced>(&self, namespace: Option<&str>) -> Result<Vec<K>, Error> {
-        list(&self.api_in(namespace)).await
+        self.list_of(&self.api_in(namespace)).await
     }
 
     pub async fn get_in<K: Namespaced>(&self, namespace: &str, name: &str) -> Result<Option<K>, Error> {
-        self.api_in(Some(namespace)).get_opt(name).await.map_err(failed(K::GET))
+        self.get_of(&self.api_in(Some(namespace)), name).await
     }
 
     /// Creates an object with a name that begins with its current one.
     pub async fn create_in<K: Namespaced>(&self, namespace: &str, mut object: K) -> Result<K, Error> {
         object.meta_mut().generate_name = object.meta_mut().name.take();
         let params = PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
-        self.api_in(Some(namespace)).create(&params, &object).await.map_err(failed(K::CREATE))
+        Api::namespaced(self.client.clone(), namespace).create(&params, &object).await.map_err(failed(K::CREATE))
     }
 
     pub async fn report_health(&self, namespace: &str, agent: &str, report: &HealthReport) -> Result<(), Error> {
@@ -71,13 +72,13 @@ impl Kubernetes {
 
     pub async fn approved_proposals(&self, namespace: Option<&str>) -> Result<Vec<Proposal>, Error> {
         let approved = ListParams::default().fields("status.phase=Approved");
-        Ok(self.api_in(namespace).list(&approved).await.map_err(failed(Proposal::LIST))?.items)
+        Ok(self.flaws.whole(self.api_in(namespace).list(&approved).await.map_err(failed(Proposal::LIST))?.items))
     }
 
     /// Whether the admission policy of proposals is enforced.
     pub async fn refuses_forgeries(&self, namespace: &str) -> Result<bool, Error> {
         let dry_run = PostParams { dry_run: true, ..PostParams::default() };
-        match self.api_in(Some(namespace)).create(&dry_run, &forgery()).await {
+        match Api::namespaced(self.client.clone(), namespace).create(&dry_run, &forgery()).await {
             Err(kube::Error::Api(status)) if status.message.contains(FORGERY_REFUSED) => Ok(true),
             answer => answer.map(|_| false).map_err(failed("test the admission policy")),
         }

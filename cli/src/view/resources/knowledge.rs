@@ -1,5 +1,7 @@
 //! How much is known of the lists behind an answer. A model takes "none" and "there is no" for facts.
 
+use std::collections::BTreeMap;
+
 use hatrack_service::untrusted::quote;
 use k8s_openapi::jiff::Timestamp;
 
@@ -10,6 +12,9 @@ use crate::view::picture::{Objects, Picture, Source};
 use crate::view::screen::Panel;
 use crate::view::table::MAX_QUOTED;
 
+/// Most objects that an answer names as unreadable, and the characters for each.
+const MAX_UNREADABLE: (usize, usize) = (3, 600);
+
 /// The state of the list of one kind.
 #[derive(Clone, Copy)]
 struct List<'a> {
@@ -17,11 +22,18 @@ struct List<'a> {
     source: &'a Source,
     only: Option<&'a str>,
     is_awaited: bool,
+    unreadable: &'a BTreeMap<String, String>,
 }
 
 impl<'a> List<'a> {
     fn of<K>(nouns: &'static str, objects: &'a Objects<K>) -> Self {
-        Self { nouns, source: &objects.source, only: objects.only.as_deref(), is_awaited: objects.is_awaited() }
+        Self {
+            nouns,
+            source: &objects.source,
+            only: objects.only.as_deref(),
+            is_awaited: objects.is_awaited(),
+            unreadable: &objects.unreadable,
+        }
     }
 
     /// Why there is no list.
@@ -99,14 +111,21 @@ impl<'a> Knowledge<'a> {
         let seen = self.lists().filter_map(|list| if let Source::Old(at) = list.source { Some(*at) } else { None });
         let freshness = seen.min().map_or_else(|| "live".to_owned(), |at| format!("last known, {}", age::ago(at, now)));
         let others = self.others.iter().filter_map(|list| Some(format!("{}: {}", list.nouns, list.gap()?)));
-        lines([freshness].into_iter().chain(self.subject.and_then(|list| list.gap())).chain(others))
+        let (most, length) = MAX_UNREADABLE;
+        let flaws = || self.lists().flat_map(|list| list.unreadable.values());
+        let named = flaws().take(most).map(|why| format!("unreadable: {}", quote(why, length)));
+        let more = flaws().skip(most).count();
+        let unreadable = named.chain((more > 0).then(|| format!("{more} more objects cannot be read")));
+        lines([freshness].into_iter().chain(self.subject.and_then(|list| list.gap())).chain(others).chain(unreadable))
     }
 
     /// Why an object that the list lacks may exist all the same. `None` if it does not exist.
     pub fn doubt(&self, key: &str) -> Option<String> {
         let list = self.subject?;
         let namespace = key.split_once('/').map(|(namespace, _)| namespace);
+        let is_named = |known: &String| known == key || known.rsplit('/').next() == Some(key);
         match list.only {
+            _ if list.unreadable.keys().any(is_named) => Some("an object of this name cannot be read".to_owned()),
             _ if *list.source != Source::Live => Some("it is not in the last known state".to_owned()),
             Some(only) if namespace != Some(only) => Some(format!("it is not among the {} of {only}", list.nouns)),
             _ => None,
