@@ -71,7 +71,8 @@ impl EnrollError {
         match self {
             Self::NoToken => Some(
                 "create a token file with `hatrack token create NAME --class CLASS` and set `enrollment.token-file` to \
-                 its path; on a Kubernetes worker, get the first certificate with `hatrack-agent enroll`",
+                 its path; on a Kubernetes worker, get the first certificate with `hatrack-agent enroll`, which NixOS \
+                 runs by itself (`journalctl --unit hatrack-enroll`)",
             ),
             Self::TokenFile { .. } => Some(
                 "create a token file with `hatrack token create NAME --class CLASS` and set `enrollment.token-file` to \

@@ -117,7 +117,7 @@ fn new_folder() -> anyhow::Result<PathBuf> {
 }
 
 fn node_table(node: &ClusterNode, layout: Layout) -> String {
-    let table = nodes::table(std::slice::from_ref(node), false, clock::now());
+    let table = nodes::registered_table(node, clock::now());
     let heading = paint(style::HEADING, "Node");
     format!("{heading}\n{}", table.render(layout.width, true, 2))
 }
