@@ -8,7 +8,7 @@ unexport MAKEFLAGS MFLAGS
 
 # Discovers this machine, registers it in a folder and shows the result: no cluster needed.
 try: rust
-	cargo run --package hatrack -- try
+	cargo --config .cargo/try.toml run --package hatrack -- try
 	@command -v hatrack >/dev/null || echo "\`hatrack\` is $${CARGO_TARGET_DIR:-target}/debug/hatrack here; \`cargo install --locked --path cli\` puts it on your PATH"
 
 # check       lints, and the tests that need neither root nor a server; it installs nothing
