@@ -200,9 +200,9 @@ async fn disconnected_leader_is_replaced_without_duplicate_records_or_devices() 
             first.reaches(RECORDS, before + 3.0).await;
             // Requests without an answer may have been carried out.
             if fault == "cut" {
-                proxy.cut().await
+                proxy.cut().await;
             } else {
-                proxy.stall()
+                proxy.stall();
             }
             second.signal(Signal::SIGCONT);
         });

@@ -34,11 +34,15 @@ pub async fn soon<T>(what: &str, future: impl Future<Output = T>) -> T {
 }
 
 /// Prints how long it took after a fault until `what` was so: the figures of `docs/reliability.md` (`--nocapture` shows them).
-pub async fn timed<T>(what: &str, future: impl Future<Output = T>) -> T {
-    let since = Instant::now();
-    let value = future.await;
-    println!("measured: {what}: {:.2} s", since.elapsed().as_secs_f64());
-    value
+pub fn timed<T>(what: &str, future: impl Future<Output = T>) -> impl Future<Output = T> {
+    // An `async fn` would hold a large future twice.
+    let future = Box::pin(future);
+    async move {
+        let since = Instant::now();
+        let value = future.await;
+        println!("measured: {what}: {:.2} s", since.elapsed().as_secs_f64());
+        value
+    }
 }
 
 /// A running program that logs JSON to standard error and serves `/metrics`, `/healthz` and `/readyz`. It is killed when the value is
