@@ -116,7 +116,9 @@ impl Policy {
 
     fn manual(&self, machine: &Name, scope: &str) -> Option<&Glob> {
         let rules = self.require_manual.iter().filter(|rule| is_for(rule.machines.as_deref(), machine));
-        rules.flat_map(|rule| &rule.scopes).find(|glob| glob.matches(scope))
+        // To systemd, `k3s` is `k3s.service`.
+        let short = scope.strip_suffix(".service").filter(|scope| scope.starts_with("restart:")).unwrap_or(scope);
+        rules.flat_map(|rule| &rule.scopes).find(|glob| glob.matches(scope) || glob.matches(short))
     }
 
     /// Rules that cannot work on a machine, each with its remedy.

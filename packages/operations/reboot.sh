@@ -43,4 +43,6 @@ if [ "$servers" -ge 3 ]; then
     skip "etcd needs $majority of $servers servers, and ${#ready[@]} would be left: repair another first; each needs hatrack.host.address"
   take_turn
 fi
+# The shutdown may stop this unit before systemctl has returned. Only a failure of systemctl gives the turn back.
+trap '' TERM
 systemctl start --no-block --job-mode=replace-irreversibly reboot.target

@@ -12,12 +12,22 @@ controller_of() {
   if [[ ${above##*/} = xhci-hcd.* && $above =~ $lasting ]]; then echo "${BASH_REMATCH[1]}"; else echo "${above##*/}"; fi
 }
 
-# A slot counts the ports of USB 2, whose bus has the lower number.
+# bus_of PORT: 3 for usb3-port1 and for 3-1-port2.
+bus_of() {
+  local name
+  name=$(basename "$(readlink --canonicalize "$1")")
+  name=${name#usb}
+  echo "${name%%-*}"
+}
+
+# A slot counts the ports of USB 2, whose bus has the lower number. The SuperSpeed half of a socket may have other numbers, which are no slot.
 port=
 while read -r root; do
   [ "$(controller_of "$root")" = "$controller" ] || continue
   for found in "/sys/bus/usb/devices/${root##*/usb}-${hubs:-0}":*/*-port"$number"; do
-    [ ! -d "$found" ] || port=${port:-$found}
+    [ -d "$found" ] || continue
+    [ ! -e "$found/peer" ] || [ "$(bus_of "$found/peer")" -gt "$(bus_of "$found")" ] || continue
+    port=${port:-$found}
   done
 done < <(printf '%s\n' /sys/bus/usb/devices/usb* | sort --version-sort)
 [ -n "$port" ] || skip "there is no port $slot: see hatrack phones"

@@ -61,6 +61,40 @@ async fn reboot_leaves_etcd_its_majority() {
 }
 
 #[tokio::test]
+async fn reboot_keeps_its_turn_unless_systemctl_fails() {
+    if !is_root("systemd") {
+        return;
+    }
+    let plane = ControlPlane::private(Options { audit: false, ..Options::default() }).await.unwrap();
+    let site = site("control-1").await;
+    symlink(kubectl().unwrap(), site.path("bin/kubectl")).unwrap();
+    let (kubeconfig, url) = (plane.kubeconfig_for(&plane.admin_identity().unwrap()).unwrap(), plane.url());
+    let (unit, root) = ("hatrack-op-reboot@now.service", site.with("KUBECONFIG", &kubeconfig));
+    // This systemctl returns only when the unit is being stopped.
+    let late = format!(
+        r#"mkdir late; real=$(command -v systemctl); printf '%s\n' '#!/bin/sh' "$real \"\$@\" || exit" \
+           "until [ \$($real show --value -p ActiveState {unit}) = deactivating ]; do sleep 0.05; done" >late/systemctl
+           chmod +x late/systemctl; echo "$PWD/late:$PATH""#
+    );
+    let (path, kubeconfig) = (site.ok(&late).await, kubeconfig.display());
+    let variables =
+        format!(r#""PATH={}" KUBECONFIG={kubeconfig} ARGUMENTS=now NODE=a "OTHER_SERVERS={url} {url}""#, path.trim());
+    site.operation("reboot", "usb-cycle", "packages/operations/reboot.sh", &variables);
+    for (target, state, holder) in [
+        ("RefuseManualStart=yes".to_owned(), "failed", ""),
+        (format!("Conflicts={unit}\nAfter={unit}"), "inactive", "a"),
+    ] {
+        site.manager.unit("reboot.target", &format!("[Unit]\n{target}\n"));
+        site.ok(&format!("systemctl daemon-reload; systemctl start {unit} || true")).await;
+        site.manager.until("reboot.target", if holder.is_empty() { "inactive" } else { "active" }).await;
+        let lease =
+            "kubectl -n kube-system get lease hatrack-reboot --ignore-not-found -o jsonpath={.spec.holderIdentity}";
+        assert_eq!(root.ok(lease).await.trim(), holder);
+        assert_eq!(site.manager.property(unit, "ActiveState"), state);
+    }
+}
+
+#[tokio::test]
 async fn another_name_of_a_unit_does_not_get_past_require_manual() {
     if !is_root("systemd") {
         return;
@@ -81,8 +115,12 @@ async fn another_name_of_a_unit_does_not_get_past_require_manual() {
     }
     assert_eq!(run(), before);
 
-    // It is the only name that the configuration allows.
-    site.operation("restart", "usb-cycle", "packages/operations/restart.sh", "STEADY=0 ARGUMENTS=k3s");
-    site.says("hatrack op ask restart:k3s --why x", 0, "Done").await;
-    assert_ne!(run(), before);
+    // The configuration does not allow the Id.
+    for (arguments, name) in [("k3s", "k3s"), ("kube.*", "kube.service"), ("kube*", "kube.service")] {
+        let (before, variables) = (run(), format!("STEADY=0 ARGUMENTS={arguments}"));
+        site.operation("restart", "usb-cycle", "packages/operations/restart.sh", &variables);
+        site.says(&format!("hatrack op ask restart:{name} --why x"), 0, "Done").await;
+        assert_ne!(run(), before);
+    }
+    site.says("hatrack op ask restart:kube --why x", 1, "ask for restart:kube.service").await;
 }

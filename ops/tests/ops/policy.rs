@@ -20,6 +20,15 @@ fn manual_rules_come_first_and_no_match_holds() {
         (|rule: &str| Judgement::Sign(rule.parse().unwrap()), |why: &str| Judgement::Hold(why.to_owned()));
     for (asker, machine, scope, is_away, expected) in [
         ("persona:otto", "control-1", "restart:adb", true, hold("require-manual: restart:adb")),
+        ("persona:otto", "control-1", "restart:adb.service", true, hold("require-manual: restart:adb")),
+        ("persona:otto", "control-1", "restart:adb.socket", true, sign("away")),
+        (
+            "persona:vera",
+            "gpu-1",
+            "restart:k3s.service",
+            true,
+            hold("no rule signs restart:k3s.service for persona:vera"),
+        ),
         ("persona:otto", "control-2", "restart:adb", true, sign("away")),
         (
             "persona:otto",
