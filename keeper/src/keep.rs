@@ -19,8 +19,9 @@ use hatrack_ops::token::{Claims, Kind};
 use hatrack_ops::values::{Name, Words};
 use hatrack_transport::nats::{Nats, Stream};
 use hatrack_transport::socket;
+use jiff::Timestamp;
 
-use self::askers::{Asker, Askers};
+use self::askers::{Asker, Askers, Quota};
 use self::turn::Turn;
 use crate::{agent, settings};
 
@@ -135,15 +136,19 @@ impl Keeper<'_> {
         }
     }
 
-    /// Journals show signed requests, so anybody may send one again, also to a keeper that has started since. That costs its asker nothing.
+    /// Journals show signed requests, so anybody may send one again, also to a keeper that has started since. That must not use up
+    /// its asker's limit. The asker, in turn, may sign new requests with a known id.
     async fn count(&self, asker: &Asker<'_>, request: &Claims) -> Result<()> {
+        let mut quota = Quota::New;
         if request.req.is_some() && !self.askers.has_counted(asker, request) {
             let progress = self.call(&request.sub, &Call::Query(Query::Progress(request.jti.clone()))).await?;
             if progress.progress()? != Progress::Unknown {
-                return Ok(());
+                quota = Quota::KnownId;
+            } else if !request.is_valid_at(Timestamp::now()) {
+                quota = Quota::Expired;
             }
         }
-        Ok(self.askers.count(asker, request, Instant::now())?)
+        Ok(self.askers.count(asker, request, quota, Instant::now())?)
     }
 
     /// Fails unless the condition is known to be met.

@@ -8,7 +8,6 @@ use anyhow::{Context, Result};
 use hatrack_ops::config::Config;
 use hatrack_ops::refusal::{Reason, Refusal};
 use hatrack_ops::token::{self, Claims, Kind};
-use jiff::Timestamp;
 use nix::unistd::User;
 
 /// How long a request is remembered: longer than it can be valid.
@@ -30,7 +29,16 @@ pub struct Askers<'a> {
 struct Counted {
     request: Claims,
     time: Instant,
-    is_expired: bool,
+    quota: Quota,
+}
+
+/// The requests that count together. Anybody can send an old request again, so those have limits of their own.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Quota {
+    New,
+    Expired,
+    /// The machine has a request with this id.
+    KnownId,
 }
 
 impl<'a> Askers<'a> {
@@ -63,24 +71,26 @@ impl<'a> Askers<'a> {
         self.counted.borrow().get(&asker.name).is_some_and(|all| all.iter().any(|earlier| earlier.request == *request))
     }
 
-    /// Counts a request, unless it comes again. Anybody can send a signed request again, so those that have expired have a limit of their own.
-    pub fn count(&self, asker: &Asker<'_>, request: &Claims, now: Instant) -> Result<(), Refusal> {
+    /// Counts a request, unless it comes again.
+    pub fn count(&self, asker: &Asker<'_>, request: &Claims, quota: Quota, now: Instant) -> Result<(), Refusal> {
         if self.has_counted(asker, request) {
             return Ok(());
         }
-        let is_expired = request.req.is_some() && !request.is_valid_at(Timestamp::now());
         let mut all = self.counted.borrow_mut();
         let counted = all.entry(asker.name.clone()).or_default();
         counted.retain(|earlier| now - earlier.time < MEMORY);
-        let alike = counted
-            .iter()
-            .filter(|earlier| earlier.is_expired == is_expired && now - earlier.time < Duration::from_mins(1));
+        let alike =
+            counted.iter().filter(|earlier| earlier.quota == quota && now - earlier.time < Duration::from_mins(1));
         if alike.count() >= self.per_minute {
-            let what = if is_expired { "expired requests" } else { "requests" };
+            let what = match quota {
+                Quota::New => "requests",
+                Quota::Expired => "expired requests",
+                Quota::KnownId => "requests with a known id",
+            };
             let message = format!("{} has reached its limit of {what}: {} in a minute", asker.name, self.per_minute);
             return Err(Reason::Limit.refusal(message, "wait a minute"));
         }
-        counted.push(Counted { request: request.clone(), time: now, is_expired });
+        counted.push(Counted { request: request.clone(), time: now, quota });
         Ok(())
     }
 }
@@ -99,7 +109,7 @@ mod tests {
         let is_taken = |id: &str, seconds| {
             let claims = json!({"aud": "home", "sub": "gpu-1", "scope": "restart:a", "jti": id, "why": "x",
                 "expected_state_version": "", "iat": 0, "exp": 0});
-            askers.count(&asker, &from_value(claims).unwrap(), start + Duration::from_secs(seconds)).is_ok()
+            askers.count(&asker, &from_value(claims).unwrap(), Quota::New, start + Duration::from_secs(seconds)).is_ok()
         };
         assert!(is_taken("request-1", 0) && !is_taken("request-2", 59) && is_taken("request-1", 59));
         assert!(is_taken("request-1", 600) && is_taken("request-2", 600) && !is_taken("request-3", 601));

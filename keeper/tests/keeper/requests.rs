@@ -87,6 +87,11 @@ async fn requests_that_others_send_again_do_not_lock_their_asker_out() {
         "select(.proof).proof.token | split(\".\")[1] | gsub(\"-\"; \"+\") | gsub(\"_\"; \"/\") | @base64d | fromjson";
     let recorded = site.ok(&format!("jq -r '{claims} | .req' journal.jsonl")).await;
     assert!(matches!(send(recorded).await, Reply::Progress(_)));
+    let known = site.ok(&format!("jq -c '{claims} | del(.req, .asker, .note) | .why = \"other\"' journal.jsonl")).await;
+    let reused =
+        serde_json::from_str::<Claims>(&known).unwrap().sign(Kind::Request, &site.read("pod").parse().unwrap());
+    let reply = format!("{:?}", send(reused).await);
+    assert!(reply.contains("limit of requests with a known id"), "{reply}");
     for (id, words) in [("request-1", "is not valid at"), ("request-2", "limit of expired requests")] {
         let claims = json!({"aud": "home", "sub": "control-1", "scope": "restart:old", "jti": id, "why": "x",
             "expected_state_version": "", "iat": 0, "exp": 600});
