@@ -14,8 +14,14 @@ const LAYERS: usize = 4;
 /// Bytes at the end of a secret that are searched again: in `token: password: X`, the first value is the name of the second.
 const OVERLAP: usize = 64;
 
-/// A name whose value is secret, with the sign that follows it.
-const NAME: &str = r#"(?i:password|passwd|passphrase|secret|token|credential|(?:api|access|private|secret)[_-]?key|key-data)[sS]?["']?[ \t]*[:=][ \t]*"#;
+/// The end of a name whose value is secret.
+const WORD: &str = r#"(?i:password|passwd|passphrase|secret|token|credential|(?:api|access|private|secret)[_-]?key|key-data)[sS]?["']?"#;
+
+/// What follows the name of a variable in Kubernetes, in JSON, YAML or Go: `","value"`.
+const VALUE_FIELD: &str = r#"[ \t,+]*(?:\r?\n(?:[^\n]*\]:)?[ \t+]*)?["']?[vV]alue["']?"#;
+
+/// The tag and the anchor before a value of YAML.
+const PROPERTIES: &str = r"(?:(?:!!?\w+|&[\w-]+)[ \t]+){0,2}";
 
 /// A flag whose value is secret.
 const FLAG: &str = r#"(?:--|(?m:^)-|[^\w-]-)[\w-]*(?i:password|passwd|passphrase|secret|token|key)["']?"#;
@@ -23,10 +29,26 @@ const FLAG: &str = r#"(?:--|(?m:^)-|[^\w-]-)[\w-]*(?i:password|passwd|passphrase
 /// A line break, with the prefix and the indentation of the next line.
 const NEXT_LINE: &str = r"[ \t]*\r?\n(?:[^\n]*?\]: )?[ \t]*";
 
-const VALUE: &str = r#"(?<secret>"(?:\\.|[^"\\\n])*"|'[^'\n]*'|\S+)"#;
+const QUOTED: &str = r#"(?:"(?:\\.|[^"\\\n])*"|'(?:''|[^'\n])*')"#;
+
+/// A value of YAML without quotes, which ends with its line.
+const PLAIN: &str = r#":[ \t]+(?<secret>[^\s"'|>][^\r\n]*)"#;
+
+/// A name whose value is secret, with the sign that follows it.
+fn name() -> String {
+    format!(r"{WORD}(?:{VALUE_FIELD})?[ \t]*(?:=>|:=|[:=])[ \t]*")
+}
 
 /// The group `secret` is removed, or the whole match if there is none. `+` is a space in the query of a URL.
-fn patterns() -> [String; 14] {
+fn patterns() -> [String; 20] {
+    let name = name();
+    // Indented or in a list, and no `key: value`.
+    let lone_value = format!(r"(?:[^\n]*?\]: )?(?:[ \t]+|- )(?:{QUOTED},?|(?:[^:\r\n]|:\S)+)\r?(?m:$)");
+    // The quote may be the one that ends a message, as in `msg="no token:"`. So a word must follow it, and none the closing one.
+    let over_lines = |quote: char| {
+        let part = format!(r"(?:\\.|[^{quote}\\\n])*");
+        format!(r"{name}(?<secret>{quote}\w{part}(?:\\?\n{part}){{1,8}}{quote})(?:[\s,}}]|\z)")
+    };
     [
         r"(?s)-----BEGIN[A-Z0-9 +]*PRIVATE[ +]KEY([ +]BLOCK)?-----.*?(-----END[A-Z0-9 +]*-----|\z)",
         // The text may begin in the middle of a key.
@@ -37,15 +59,22 @@ fn patterns() -> [String; 14] {
         r"(?i)bearer[ \t+]+(?<secret>[\w.~+/=-]{8,})",
         r"://(?<secret>[^/\s]+)@",
         // A password with a slash. Only digits before the slash are a port.
-        r#"://(?<secret>[^/\s:@\["']*:(?:\d*[^\d/\s"']|/)[^\s"']*)@"#,
-        &format!("{NAME}{VALUE}"),
+        r#"://(?<secret>[^/\s:\["']*:(?:\d*[^\d/\s"']|/)[^\s"']*)@"#,
+        &format!(r"{name}(?<secret>{PROPERTIES}(?:(?:Some\()?{QUOTED}|\S+))"),
+        &over_lines('"'),
+        &over_lines('\''),
+        &format!(r"{name}(?<secret>\[(?:(?:(?:[ \t,]|{NEXT_LINE})*{QUOTED})+(?:[ \t]*\])?|[^\[\]\n]*\]))"),
+        &format!(r"{name}\r?\n(?<secret>{lone_value}(?:\n{lone_value})*)"),
+        // Several words. In the middle of a line they are rather a message: `failed to read the password: no such file`.
+        &format!(r"(?:(?m:^)|\]: )[ \t-]*[\w.-]*(?i:password|passwd|passphrase){PLAIN}"),
+        &format!(r"{WORD}{NEXT_LINE}value{PLAIN}"),
         // In a list of YAML, on a continued line, in a list with commas, or as typed.
-        &format!(r"{FLAG}(?:{NEXT_LINE}-[ \t]+|[ \t]*[,\\]{NEXT_LINE}|[ \t]*[,=][ \t]*|[ \t+\x00]+){VALUE}"),
+        &format!(r"{FLAG}(?:{NEXT_LINE}-[ \t]+|[ \t]*[,\\]{NEXT_LINE}|[ \t]*[,=][ \t]*|[ \t+\x00]+)(?<secret>{QUOTED}|\S+)"),
         r"(\beyJ[\w-]+|eyJ[\w-]{15,})\.[\w-]+\.[\w-]*",
         r"K10[0-9a-f]+::\S+",
         r"(?:\b|_)(?<secret>[a-z0-9]{6}\.[a-z0-9]{16})(?:\b|_)",
         r"[0-9a-fA-F]{64,}",
-        r"AGE-SECRET-KEY-\w+|((\b|_)(sk-|hf_)|gh[pousr]_|github_pat_|glpat-|xox[a-z]-|AIza)[\w-]{16,}|A[KS]IA[A-Z0-9]{16}|S[UAO][A-Z2-7]{56}",
+        r"AGE-SECRET-KEY-\w+|((\b|_)(sk-|hf_|gh[pousr]_)|github_pat_|glpat-|xox[a-z]-|AIza)[\w-]{16,}|A[KS]IA[A-Z0-9]{16}|S[UAO][A-Z2-7]{56}",
     ]
     .map(str::to_owned)
 }
@@ -64,7 +93,7 @@ impl Redactor {
         let compile = |pattern: &String| RegexBuilder::new(pattern).unicode(false).build();
         Ok(Self {
             patterns: patterns().iter().map(compile).collect::<Result<_, _>>()?,
-            block: compile(&format!(r"{NAME}\+?[|>][-+0-9]{{0,2}}[ \t]*\r?\n"))?,
+            block: compile(&format!(r"{}{PROPERTIES}\+?[|>][-+0-9]{{0,2}}(?:[ \t]+#[^\n]*)?[ \t]*\r?\n", name()))?,
         })
     }
 
@@ -124,7 +153,7 @@ fn matches<'a>(pattern: &'a Regex, text: &'a [u8]) -> impl Iterator<Item = Range
 fn block_length(text: &[u8]) -> usize {
     // A line that was passed on has several prefixes such as `k3s[1]: `. `None` for an empty line.
     let indentation = |line: &[u8]| {
-        let starts = (0..=line.len()).filter(|start| *start == 0 || line[..*start].ends_with(b"]: "));
+        let starts = (0..=line.len()).filter(|start| matches!(line[..*start], [] | [.., b']', b':', b' ' | b'+']));
         let mut indentations = starts.map(|start| line[start..].iter().position(|byte| !b" +\r".contains(byte)));
         indentations.try_fold(0, |most, indentation| Some(most.max(indentation?)))
     };

@@ -1,4 +1,5 @@
-//! Decodes one layer of the escapes in logs: backslashes as in JSON, C and Go, percent signs as in URLs, and the colours of terminals.
+//! Decodes one layer of the escapes in logs: backslashes as in JSON, C and Go, percent signs as in URLs, `#012` as in rsyslog, and the
+//! colours of terminals.
 
 use std::ops::Range;
 
@@ -44,6 +45,8 @@ fn escape(text: &[u8]) -> Option<(usize, u8)> {
     };
     match text {
         [b'%', ..] => number(1..3, 16),
+        [b'#', b'0', b'0'..=b'3', ..] => number(1..4, 8),
+        [b'^', b'[', ..] => Some((2, 0x1b)),
         [b'\\', b'x', ..] => number(2..4, 16),
         [b'\\', b'u', b'{', rest @ ..] => {
             let end = 3 + rest.iter().take(7).position(|byte| *byte == b'}')?;

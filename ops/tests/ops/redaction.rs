@@ -48,7 +48,7 @@ fn json(text: &str) -> String {
 }
 
 /// How logs embed a text.
-const CONTEXTS: [fn(&str) -> String; 17] = [
+const CONTEXTS: [fn(&str) -> String; 18] = [
     |text| text.lines().map(|line| format!("k3s[1]: {line}")).collect::<Vec<_>>().join("\n"),
     |text| format!("before '{text}' behind"),
     |text| format!("map[a:({text})],b"),
@@ -65,6 +65,7 @@ const CONTEXTS: [fn(&str) -> String; 17] = [
     |text| format!("\\u003c{}\\u003e", encoded(text, |byte| format!("\\u{byte:04x}"))),
     |text| format!("unit@a\\x2d{}", encoded(text, |byte| format!("\\x{byte:02x}"))),
     |text| format!("\\012{}", encoded(text, |byte| format!("\\{byte:03o}"))),
+    |text| format!("first#012{}", text.replace('\n', "#012").replace('\x1b', "#033")),
     |text| format!("größer: „{text}“"),
 ];
 
@@ -107,6 +108,39 @@ fn only_the_secret_is_removed() {
         ("a:\n  secret: >-\n    x\n\n     y\n  b: c", "a:\n  secret: [removed]\n[removed]\n  b: c"),
         ("x[1]: token: |\nx[1]:   x\nx[1]:   y\nx[1]: b: c", "x[1]: token: [removed]\n[removed]\nx[1]: b: c"),
         ("\x1b[3mtoken\x1b[0m\x1b[2m=\x1b[0mx y", "\x1b[3mtoken\x1b[0m\x1b[2m=\x1b[0m[removed] y"),
+        ("x[1]:   password: correct horse x\nb", "x[1]:   password: [removed]\nb"),
+        ("password:\n  x y\n  z\nb: c", "password:\n[removed]\nb: c"),
+        (
+            "x[1]: \"password\":\nx[1]:   \"x: y\",\nx[1]:   \"b\": 1",
+            "x[1]: \"password\":\n[removed]\nx[1]:   \"b\": 1",
+        ),
+        ("tokens:\n- x\n- y\nb: c", "tokens:\n[removed]\nb: c"),
+        (r#""token": [ "x" ], "tokens": ["a", "x"] b"#, r#""token": [removed], "tokens": [removed] b"#),
+        ("\"tokens\": [\nx[1]:  \"a\",\nx[1]:  \"x\"\nx[1]: ]", "\"tokens\": [removed]\nx[1]: ]"),
+        ("x[1]:+token:+|\nx[1]:+++x\nx[1]:+++y\nx[1]:+b", "x[1]:+token:[removed]\n[removed]\nx[1]:+b"),
+        ("tokens=[a x] b", "tokens=[removed] b"),
+        ("token: | # c\n  x\nb", "token: [removed] # c\n[removed]\nb"),
+        ("token: !!binary |\n  x\nb", "token: [removed]\n[removed]\nb"),
+        ("token: &a x b", "token: [removed] b"),
+        (r#"password => "x y", token := x b"#, "password => [removed], token := [removed] b"),
+        (r#"{ password: Some("x y") }"#, "{ password: [removed]) }"),
+        ("password: \"x y\n z\"\ntoken: 'x\n y' b", "password: [removed]\ntoken: [removed] b"),
+        ("password: 'it''s x' b", "password: [removed] b"),
+        (
+            r#"{"name":"DB_PASSWORD","value":"x y"},{"name":"A","value":"b"}"#,
+            r#"{"name":"DB_PASSWORD","value":[removed]},{"name":"A","value":"b"}"#,
+        ),
+        ("\"name\": \"API_KEY\",\n  \"value\": \"x\"\n}", "\"name\": \"API_KEY\",\n  \"value\": [removed]\n}"),
+        (
+            "- name: TOKEN\n  value: x y\n- name: A\n  value: b",
+            "- name: TOKEN\n  value: [removed]\n- name: A\n  value: b",
+        ),
+        ("- name: TOKEN\n  value: |\n    x\n- name: A", "- name: TOKEN\n  value: [removed]\n[removed]\n- name: A"),
+        ("{Name:TOKEN Value:x ValueFrom:nil}", "{Name:TOKEN Value:[removed] ValueFrom:nil}"),
+        ("https://ada@x.org:x/b@host", "https://[removed]@host"),
+        ("a#012sk-ant-0123456789abcdef ^[[0mghp_0123456789abcdef", "a#012[removed] ^[[0m[removed]"),
+        ("failed to read the password: no such file", "failed to read the password: [removed] such file"),
+        ("msg=\"no token:\"\nmsg=\"b c\"", "msg=\"no token:[removed]\nmsg=\"b c\""),
         ("abcdef.0123456789abcdef,abcdef.0123456789abcdef", "[removed],[removed]"),
     ] {
         assert_eq!(String::from_utf8_lossy(&redactor.redact(text.as_bytes())), expected);
@@ -120,6 +154,9 @@ fn ordinary_lines_stay() {
         &b"k3s.service: the token has expired \xff at https://10.0.0.1:6443/readyz, see hat@repair.target\n"[..],
         b"GET https://10.0.0.1:6443/units/hat@repair.target https://[fd00::1]:6443/a@b 100% done \\",
         b"dev-disk-by\\x2did-ata.device: task-of-the-long-persona-name --authorization-mode=Node --key-file /a",
+        b"pod/highs_and_lows_of_the_long_name laughs_at_everything_in_this_line #012",
+        b"x[1]: Enter the password:\nx[1]: next line\nsecret:\n  secretName: a\nsecrets:\n- name: b",
+        b"- name: DB_PASSWORD\n  valueFrom:\n    secretKeyRef:\n      name: db",
         b"\x1b[ \\u{ \\u12 \\x %4 \x1b[",
     ] {
         assert_eq!(redactor.redact(line).escape_ascii().to_string(), line.escape_ascii().to_string());
