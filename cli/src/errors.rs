@@ -57,7 +57,7 @@ pub fn report(error: &anyhow::Error, printer: &Printer) -> Exit {
     for cause in error.chain().skip(1).map(ToString::to_string) {
         // Some libraries repeat the message of the source.
         if !previous.contains(&cause) {
-            let cause = clean_lines(cause.trim_end()).replace('\n', "\n    ");
+            let cause = clean_lines(cause.trim_end());
             printer.message(&format!("  {} {cause}", paint(style::DIM, "because:")));
         }
         previous = cause;

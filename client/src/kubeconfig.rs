@@ -7,8 +7,9 @@ use std::path::{Path, PathBuf};
 
 use hatrack_service::file::{self, MAX_SIZE};
 use hatrack_service::text;
+use http::HeaderValue;
 use kube::client::{AuthError, RustlsTlsError};
-use kube::config::{KubeConfigOptions, Kubeconfig, KubeconfigError, LoadDataError};
+use kube::config::{AuthInfo, KubeConfigOptions, Kubeconfig, KubeconfigError, LoadDataError};
 
 /// Reads a file.
 ///
@@ -49,13 +50,29 @@ pub fn read_default() -> Result<Kubeconfig, KubeconfigError> {
 /// The configuration of a context, or of the current one.
 ///
 /// # Errors
-/// When the context is incomplete, or a file that the kubeconfig refers to is too large or invalid.
+/// When the context is incomplete, its token is invalid, or a file that the kubeconfig refers to is too large or invalid.
 pub async fn load(kubeconfig: Kubeconfig, context: Option<&str>) -> Result<kube::Config, KubeconfigError> {
     for path in referenced(&kubeconfig) {
         file::check_size(&path, MAX_SIZE).map_err(|error| KubeconfigError::ReadConfig(error, path))?;
     }
     let options = KubeConfigOptions { context: context.map(str::to_owned), ..KubeConfigOptions::default() };
-    kube::Config::from_custom_kubeconfig(kubeconfig, &options).await.map_err(of_files)
+    let config = kube::Config::from_custom_kubeconfig(kubeconfig, &options).await.map_err(of_files)?;
+    check_tokens(&config.auth_info)?;
+    Ok(config)
+}
+
+/// kube panics at a token that cannot be sent in a header.
+fn check_tokens(user: &AuthInfo) -> Result<(), KubeconfigError> {
+    let user = serde_json::to_value(user).unwrap_or_default();
+    let provided = &user["auth-provider"]["config"];
+    for (fields, name) in [(&user, "token"), (provided, "id-token"), (provided, "access-token")] {
+        if fields[name].as_str().is_some_and(|token| HeaderValue::from_str(token).is_err()) {
+            let message =
+                format!("the `{name}` has a line break or another control character: write it as `{name}: VALUE`");
+            return Err(KubeconfigError::Parse(Box::new(serde::de::Error::custom(message))));
+        }
+    }
+    Ok(())
 }
 
 /// The error of making a client from a configuration, without secrets.

@@ -2,7 +2,11 @@
 
 use std::fs::File;
 use std::io::{self, Read};
+use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::Path;
+
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
 
 /// The usual limit, in bytes. It is ten times what Kubernetes stores for an object.
 pub const MAX_SIZE: u64 = 16 << 20;
@@ -30,9 +34,28 @@ pub fn read_open(file: File, limit: u64) -> io::Result<Vec<u8>> {
 /// Checks the size of a file that a library will read. Other problems are left to the library.
 ///
 /// # Errors
-/// `FileTooLarge`, when the file has more than `limit` bytes.
+/// `FileTooLarge`, when the file has more than `limit` bytes. `InvalidInput` for a device other than `/dev/null`, which has no size.
 pub fn check_size(path: &Path, limit: u64) -> io::Result<()> {
-    path.metadata().map_or(Ok(()), |metadata| check(metadata.len(), limit))
+    let Ok(metadata) = path.metadata() else { return Ok(()) };
+    let is_null = || Path::new("/dev/null").metadata().is_ok_and(|null| null.rdev() == metadata.rdev());
+    if metadata.file_type().is_block_device() || metadata.file_type().is_char_device() && !is_null() {
+        return Err(io::Error::new(io::ErrorKind::InvalidInput, "it is a device, not a file"));
+    }
+    check(metadata.len(), limit)
+}
+
+/// The same for a file of certificates. The error of rustls quotes a damaged line, which may be a key.
+///
+/// # Errors
+/// As for [`check_size`], and `InvalidData` when the file is not valid PEM.
+pub fn check_certificates(path: &Path) -> io::Result<()> {
+    check_size(path, MAX_SIZE)?;
+    // A pipe can be read only once.
+    let bytes = if path.is_file() { read(path, MAX_SIZE).unwrap_or_default() } else { Vec::new() };
+    if CertificateDer::pem_slice_iter(&bytes).any(|certificate| certificate.is_err()) {
+        return Err(io::Error::new(io::ErrorKind::InvalidData, "it is not valid PEM"));
+    }
+    Ok(())
 }
 
 fn check(size: u64, limit: u64) -> io::Result<()> {

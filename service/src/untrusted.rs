@@ -25,9 +25,9 @@ pub fn clean_to(text: &str, limit: usize) -> String {
     escape(text, limit, &[])
 }
 
-/// Cleans each line, and keeps the line breaks.
+/// Cleans each line, and indents all but the first, so that none passes for a message of its own.
 pub fn clean_lines(text: &str) -> String {
-    text.split('\n').map(clean).collect::<Vec<_>>().join("\n")
+    text.trim_end_matches('\n').split('\n').map(clean).collect::<Vec<_>>().join("\n    ")
 }
 
 /// A safe line of at most `limit` characters between quotes, which the text cannot close.
@@ -176,7 +176,7 @@ mod tests {
         ] {
             assert_eq!(clean(text), safe);
         }
-        assert_eq!(clean_lines("a\u{7}\nb\n"), "a\\u{7}\nb\n");
+        assert_eq!(clean_lines("a\u{7}\nb\n"), "a\\u{7}\n    b");
     }
 
     #[test]

@@ -128,6 +128,13 @@ async fn no_error_shows_a_secret_of_a_kubeconfig() {
         (kubeconfig("", "client-certificate: key, client-key: key"), "not valid PEM"),
         (kubeconfig("certificate-authority: headed", ""), "not valid PEM"),
         (kubeconfig("", &format!("tokenFile: {SECRET}")), "`tokenFile`"),
+        (kubeconfig("", "").replace("{}", &format!("\n    token: |\n      {SECRET}")), "`token` has a line break"),
+        (
+            kubeconfig("", &format!(r#"auth-provider: {{name: oidc, config: {{id-token: "{SECRET}\n"}}}}"#)),
+            "`id-token`",
+        ),
+        (kubeconfig("certificate-authority: /dev/zero", ""), "it is a device"),
+        (kubeconfig("", "tokenFile: /dev/urandom"), "it is a device"),
         (plugin("echo $KEY; exit 3"), "plugin has failed"),
         (plugin("echo [$KEY"), "no ExecCredential"),
     ] {
@@ -158,6 +165,30 @@ fn no_error_shows_a_damaged_key_or_nats_credentials() {
         fails(folder, "hatrack op status --on b", "failed to read the credentials");
         fails(folder, "hatrack-keeper keep", "failed to use the key");
         fails(folder, "hatrack probe --url http://127.0.0.1:1 --model a --key-file key", "failed to read the API key");
+    }
+}
+
+#[test]
+fn no_error_shows_a_damaged_ca_of_nats() {
+    let folder = folder_with(
+        "workspace = 'home'\nmachine = 'a'\nnats = { url = 'tls://127.0.0.1:1', certificate-authority = 'ca' }",
+    );
+    let (folder, line) = (folder.path(), "hatrack op status --on b");
+    fs::write(folder.join("ca"), format!("-----BEGIN PRIVATE KEY----- {SECRET}\n")).unwrap();
+    fails(folder, line, "not valid PEM");
+    for (device, words) in [("/dev/zero", "it is a device"), ("/dev/null", "no connection")] {
+        fs::remove_file(folder.join("ca")).unwrap();
+        std::os::unix::fs::symlink(device, folder.join("ca")).unwrap();
+        fails(folder, line, words);
+    }
+}
+
+#[test]
+fn line_break_in_an_error_starts_no_message_of_its_own() {
+    let folder = folder_with("");
+    for line in ["hatrack-agent check a\nok:", "hatrack-operator check a\nok:", "hatrack nodes --cluster a\nok:"] {
+        let said = String::from_utf8(command(folder.path(), line).output().unwrap().stderr).unwrap();
+        assert!(said.contains("a\n    ok:") && !said.contains("\nok:"), "{said}");
     }
 }
 

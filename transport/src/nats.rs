@@ -59,7 +59,7 @@ impl Nats {
             options = read.with_context(|| format!("failed to read the credentials `{}`", file.display()))?;
         }
         if let Some(file) = &nats.certificate_authority {
-            hatrack_service::file::check_size(file, hatrack_service::file::MAX_SIZE)
+            hatrack_service::file::check_certificates(file)
                 .with_context(|| format!("failed to read the CA certificate `{}`", file.display()))?;
             options = options.add_root_certificates(file.clone());
         }

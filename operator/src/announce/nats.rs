@@ -56,6 +56,8 @@ struct LastStream {
 enum NatsError {
     #[error("failed to read the credentials `{0}`")]
     Credentials(std::path::PathBuf, #[source] std::io::Error),
+    #[error("failed to read the CA certificate `{0}`")]
+    Authority(std::path::PathBuf, #[source] std::io::Error),
     #[error("there is no connection to the NATS server")]
     Connect(#[from] async_nats::ConnectError),
     #[error("failed to find the stream of the subject")]
@@ -198,8 +200,8 @@ async fn connect(config: &config::Nats, timeout: Duration) -> Result<Client, Nat
     };
     let options = match &config.certificate_authority {
         Some(file) => {
-            hatrack_service::file::check_size(file, hatrack_service::file::MAX_SIZE)
-                .map_err(|error| NatsError::Credentials(file.clone(), error))?;
+            hatrack_service::file::check_certificates(file)
+                .map_err(|error| NatsError::Authority(file.clone(), error))?;
             options.add_root_certificates(file.clone())
         }
         None => options,
