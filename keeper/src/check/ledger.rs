@@ -84,7 +84,7 @@ async fn own_journal(config: &Config, ledger: &Ledger) -> Result<Vec<String>> {
     Ok(missing.map(describe).into_iter().collect())
 }
 
-/// Lines are chained, so the ledger has all lines of a machine if it has the last.
+/// Lines are chained, so the ledger has all lines of a journal if it has the last. The journal from before a reinstallation is not compared.
 async fn other_journals(config: &Config, ledger: &Ledger) -> Result<Vec<String>> {
     let (nats, mut findings) = (Nats::connect(config).await?, Vec::new());
     for machine in nats.audited_machines().await? {

@@ -1,7 +1,7 @@
 //! A NATS server with TLS and credentials, whose users have the permissions that the manual lists.
 
 use hatrack_fixtures::is_root;
-use hatrack_site::{Account, NatsServer, Site};
+use hatrack_site::{Account, NatsServer, Site, until};
 
 use crate::ledger::has_journal;
 use crate::nats::pair;
@@ -29,7 +29,7 @@ fn admit(site: &Site, machine: &str, account: &Account, users: &[&str]) {
 }
 
 #[tokio::test]
-async fn documented_permissions_are_enough_and_allow_no_purge_or_forged_line() {
+async fn documented_permissions_are_enough_but_do_not_protect_the_streams() {
     if !is_root("systemd") {
         return;
     }
@@ -73,6 +73,15 @@ async fn documented_permissions_are_enough_and_allow_no_purge_or_forged_line() {
         server.says(subject).await;
     }
     assert_eq!(server.log().matches("Publish Violation").count(), 3, "{}", server.log());
+
+    // The server sends its empty answer to any subject, as the manual warns.
+    let (next, purge) = ("$JS.API.CONSUMER.MSG.NEXT.ops-cmd-home.gpu-1", "$JS.API.STREAM.PURGE.ops-audit-home");
+    until("a purge", async || {
+        client.publish_with_reply(next, purge, r#"{"batch": 1, "no_wait": true}"#.into()).await.unwrap();
+        let info = client.request("$JS.API.STREAM.INFO.ops-audit-home", "".into()).await.unwrap();
+        serde_json::from_slice::<serde_json::Value>(&info.payload).unwrap()["state"]["first_seq"].as_u64() > Some(1)
+    })
+    .await;
 }
 
 #[tokio::test]
