@@ -70,7 +70,7 @@ async fn a_command_has_its_gpu_for_as_long_as_nobody_waits_for_it_and_the_next_o
         assert!(printed.lines().any(|line| line == format!("{name}={value}")), "{name}={value} is not in\n{printed}");
     }
     let renewed = watch.prints("training  renewed until").await;
-    assert!(!renewed.contains("Released"), "{renewed}");
+    assert!(!renewed.contains("training  Active -> "), "{renewed}");
     assert!(cluster.reasons(&first).await.contains(&"Renewed".to_owned()));
     bob.until_told(&format!("nodes {}", cluster.name), &[&hat]).await;
     assert!(bob.does(&format!("hats {hat}")).await.contains("Worn by"));

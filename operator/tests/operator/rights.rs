@@ -12,14 +12,14 @@ use hatrack_testbed::{FaultProxy, Matcher, Response, manifests, soon, unique};
 use http::{Method, StatusCode};
 use k8s_openapi::api::certificates::v1::CertificateSigningRequest;
 use k8s_openapi::api::core::v1::{ConfigMap, Node};
-use k8s_openapi::api::rbac::v1::ClusterRole;
+use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding};
 use kube::api::{ApiResource, DeleteParams, DynamicObject, GroupVersionKind, Patch, PatchParams, PostParams};
 use kube::{Api, Client, ResourceExt};
 use serde_json::{Value, json};
 use tokio::time::{Duration, sleep};
 
 use crate::applicant::{ask, bearer, decision, request, token};
-use crate::cluster::{Bench, Cluster, MANIFESTS, breakable, gone};
+use crate::cluster::{Bench, Cluster, MANIFESTS, breakable, gone, until};
 use crate::machine::{Machine, gpu};
 use crate::program::Setup;
 
@@ -101,9 +101,15 @@ async fn operator_uses_exactly_its_permissions() {
     assert_eq!(decision(&bench.admin, &asked).await.0, "Approved");
     machine.connect(false);
     let supervised = bench.hat(json!({})).await;
-    let above = bench.hat(json!({"supervises": [supervised], "termSeconds": 1})).await;
-    let short = bench.ask(&above, "bob").await;
-    // The term ends, the cluster-wide authority is removed, and the binding is deleted after its TTL.
+    let above = bench.hat(json!({"supervises": [supervised]})).await;
+    let supervisor = bench.ask(&above, "bob").await;
+    let grant = hat_role_name(&above, &supervisor.uid().unwrap());
+    let cluster_wide: Api<ClusterRoleBinding> = Api::all(bench.admin.clone());
+    until(&cluster_wide, &grant, |_| true).await;
+    bench.release(&supervisor).await;
+    gone(&bench.bindings(), &supervisor.name_any()).await;
+    // The term ends, perhaps before anything is granted, and the binding is deleted after its TTL.
+    let short = bench.ask(&bench.hat(json!({"termSeconds": 1})).await, "bob").await;
     gone(&bench.bindings(), &short.name_any()).await;
     machine.readiness("Unknown", "Fenced").await;
     gone(&bench.swaps(), &old).await;
