@@ -7,7 +7,7 @@
 #
 # `hatrack` reads "that takes the verb …" and "has no SPIFFE id" in the messages of the policies, to print a hint. Do not change these words.
 #
-# Only new bindings are checked, because the schema makes spec.hat and spec.wearer immutable.
+# Hat and wearer are checked only in new bindings, because the schema makes them immutable.
 # `params` is the HatPolicy `default`. If it or its resource type is missing, every binding is refused.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -25,7 +25,7 @@ spec:
         operations: [CREATE, UPDATE]
         resources: [hatbindings]
         scope: "*"
-  # The operator adds and removes the finalizer. Other validations apply only to new bindings.
+  # The operator adds and removes the finalizer, and must be able to write a binding of any size.
   matchConditions:
     - name: no-update-by-the-operator
       expression: >-
@@ -78,6 +78,23 @@ spec:
     - expression: request.operation == 'CREATE' || variables.isKept == variables.wasKept
       message: only the operator adds or removes the finalizer society.zeta.io/swap-off
       reason: Forbidden
+    # A binding needs room for a revocation and for its status. One that is larger already can be written, as long as it does not grow.
+    - expression: >-
+        !has(object.metadata.labels) || object.metadata.labels.size() <= 64 ||
+        (request.operation == 'UPDATE' && object.metadata.labels.size() <= oldObject.metadata.?labels.orValue({}).size())
+      message: a binding has at most 64 labels
+    - expression: >-
+        !has(object.metadata.finalizers) || object.metadata.finalizers.size() <= 16 ||
+        (request.operation == 'UPDATE' && object.metadata.finalizers.size() <= oldObject.metadata.?finalizers.orValue([]).size())
+      message: a binding has at most 16 finalizers
+    - expression: >-
+        !has(object.metadata.ownerReferences) ||
+        (object.metadata.ownerReferences.size() <= 16 &&
+        object.metadata.ownerReferences.all(o, (o.apiVersion + o.kind + o.name + o.uid).size() <= 1024)) ||
+        (request.operation == 'UPDATE' && has(oldObject.metadata.ownerReferences) &&
+        (object.metadata.ownerReferences.size() < oldObject.metadata.ownerReferences.size() ||
+        object.metadata.ownerReferences == oldObject.metadata.ownerReferences))
+      message: a binding has at most 16 owners, each of at most 1024 characters
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

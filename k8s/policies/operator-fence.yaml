@@ -206,9 +206,11 @@ spec:
       expression: "variables.isOfANode ? object.metadata.name.substring(13) : ''"
   validations:
     # A grant is a role and a binding with the same name. This prevents bindings to others, such as cluster-admin or hatrack:admin.
+    # The exception stores nothing: removing the last finalizer completes a deletion.
     - expression: >-
-        object.roleRef.name == object.metadata.name &&
-        object.roleRef.kind == (request.resource.resource == 'rolebindings' ? 'Role' : 'ClusterRole')
+        (object.roleRef.name == object.metadata.name &&
+        object.roleRef.kind == (request.resource.resource == 'rolebindings' ? 'Role' : 'ClusterRole')) ||
+        (request.operation == 'UPDATE' && has(oldObject.metadata.deletionTimestamp) && object.metadata.?finalizers.orValue([]).size() == 0)
       messageExpression: >-
         'the operator may bind ' + object.metadata.name + ' only to the role of the same name, not to the ' + object.roleRef.kind + ' ' +
         object.roleRef.name

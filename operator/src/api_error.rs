@@ -26,6 +26,11 @@ pub enum ApiError {
     /// The request depends on an object that cannot be read.
     #[error("{}", .0.with_remedy())]
     Unreadable(Flaw),
+    /// For example, a name cannot be part of a URL.
+    #[error("failed to build the request")]
+    Unbuildable(#[source] BoxError),
+    #[error("{0} is still there after its deletion: remove its finalizers")]
+    Undeleted(String),
     /// A watch cannot start from this list.
     #[error("the list from the API server has no resourceVersion")]
     Versionless,
@@ -103,7 +108,7 @@ impl ApiError {
             Self::Credentials(_) => Reason::Credentials,
             Self::Unreachable(_) | Self::Timeout(_) | Self::Versionless => Reason::Unreachable,
             Self::Unparsable(_) => Reason::Server,
-            Self::Unreadable(_) => Reason::Invalid,
+            Self::Unreadable(_) | Self::Unbuildable(_) | Self::Undeleted(_) => Reason::Invalid,
             Self::Refused(status) if status.is_already_exists() => Reason::AlreadyExists,
             Self::Refused(status) if status.message.contains(UNDECLARED) => Reason::UnknownField,
             Self::Refused(status) => Reason::of_status(status.code),
@@ -117,7 +122,7 @@ impl ApiError {
     }
 
     /// Whether the object has no room for the write. The API server passes the error of etcd on as one of its own.
-    fn is_too_large(&self) -> bool {
+    pub fn is_too_large(&self) -> bool {
         let says = |words: &&str| self.message().contains(words);
         self.reason() == Reason::Server && ["too large", "larger than max"].iter().any(says)
     }
@@ -144,6 +149,8 @@ impl ApiError {
             | Self::Timeout(_)
             | Self::Unparsable(_)
             | Self::Unreadable(_)
+            | Self::Unbuildable(_)
+            | Self::Undeleted(_)
             | Self::Versionless => "",
         }
     }
@@ -183,6 +190,7 @@ impl From<kube::Error> for ApiError {
                 Err(cause) => Self::Unreachable(cause),
             },
             kube::Error::SerdeError(error) => Self::Unparsable(error),
+            kube::Error::BuildRequest(error) => Self::Unbuildable(Box::new(error)),
             other => Self::Unreachable(Box::new(other)),
         }
     }
@@ -239,6 +247,13 @@ mod tests {
             assert_eq!(failure.to_string(), "why");
         }
         assert_eq!(ApiError::Timeout(Duration::ZERO).reason(), Reason::Unreachable);
+    }
+
+    #[test]
+    fn request_that_cannot_be_built_fails_alone() {
+        let request = kube::core::Request::new("/roles").delete("a b", &kube::api::DeleteParams::default());
+        let failure = ApiError::from(kube::Error::BuildRequest(request.unwrap_err()));
+        assert!(failure.is_permanent() && !failure.affects_all_requests());
     }
 
     #[test]

@@ -10,8 +10,9 @@ use hatrack_client::{Credentials, Source};
 use http::{Method, Request, Response, StatusCode};
 use hyper_timeout::TimeoutConnector;
 use kube::Client;
-use kube::api::PatchParams;
+use kube::api::{Patch, PatchParams};
 use kube::client::{Body, ClientBuilder, ConfigExt};
+use serde_json::{Value, json};
 use tower::{BoxError, Service};
 
 use crate::api_error::{ApiError, Reason, with_timeout};
@@ -36,6 +37,12 @@ pub fn client(api: &Api, requests: Requests) -> Client {
 /// A server-side apply. It refuses unknown fields in any case; validation would parse the object a second time, to find duplicate keys.
 pub fn apply(field_manager: &str) -> PatchParams {
     PatchParams::apply(field_manager).force().validation_ignore()
+}
+
+/// A JSON patch that sets each field as a whole, by its JSON pointer, whether or not it exists.
+pub fn replacing<'a>(fields: impl IntoIterator<Item = &'a (&'a str, Value)>) -> Result<Patch<()>, ApiError> {
+    let operations = fields.into_iter().map(|(path, value)| json!({"op": "add", "path": path, "value": value}));
+    serde_json::from_value(operations.collect()).map(Patch::Json).map_err(|error| ApiError::Unbuildable(error.into()))
 }
 
 #[derive(Clone)]

@@ -28,6 +28,7 @@ use k8s_openapi::api::certificates::v1::CertificateSigningRequest;
 use kube::api::PostParams;
 use kube::runtime::watcher::{self, Event};
 use kube::{Api, Resource, ResourceExt};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::json;
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -44,6 +45,9 @@ use crate::events::{Events, Notice};
 use crate::leader::Leadership;
 use crate::metrics::Enrollments;
 use crate::observe::{Cache, ClusterState, list_and_watch};
+
+/// Characters that are escaped in a segment of a URL's path.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.');
 
 /// Decides the requests while this operator leads.
 pub struct Approver {
@@ -290,7 +294,9 @@ impl Approver {
         let condition = json!({"type": decision, "status": "True", "reason": reason, "message": message});
         let conditions = &mut object.status.get_or_insert_default().conditions;
         conditions.get_or_insert_default().extend(serde_json::from_value(condition).ok());
-        let (name, params) = (request.name(), PostParams::default());
+        // The name of a request may have spaces, `?` or `#`, and the client puts it into the URL as it is.
+        let name = utf8_percent_encode(&request.name(), ESCAPED).to_string();
+        let params = PostParams::default();
         match with_timeout(self.timeout, self.api.replace_subresource("approval", &name, &params, &object)).await {
             Ok(object) => {
                 self.store(Decoded::Whole(object));

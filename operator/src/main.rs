@@ -52,6 +52,7 @@ mod node_labels;
 mod observe;
 mod operator;
 mod readiness;
+mod removal;
 mod revocation;
 mod serve;
 mod society;

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::StreamExt;
-use hatrack_api::access::node_role_name;
+use hatrack_api::access::{self, node_role_name};
 use hatrack_client::Decoded;
 use hatrack_service::log::FailureLog;
 use k8s_openapi::api::rbac::v1::ClusterRoleBinding;
@@ -15,14 +15,16 @@ use kube::api::{DeleteParams, Preconditions};
 use kube::core::PartialObjectMeta;
 use kube::runtime::watcher::{self, Event};
 use kube::{Api, ResourceExt};
+use serde_json::json;
 use tokio::time::sleep;
 
-use crate::api_error::{ApiError, Reason, with_timeout};
+use crate::api_error::{ApiError, Reason};
 use crate::config::BackoffLimits;
 use crate::context::Context;
 use crate::leader::Leadership;
 use crate::metrics::Revocations;
 use crate::observe::{Cache, list_and_watch, next_scan};
+use crate::removal::remove;
 
 type Metadata = Decoded<PartialObjectMeta<ClusterRoleBinding>>;
 
@@ -31,7 +33,7 @@ type Bindings = BTreeMap<String, String>;
 
 /// Deletes the bindings of revoked nodes.
 pub struct Revoker {
-    api: Api<ClusterRoleBinding>,
+    api: Api<Decoded<ClusterRoleBinding>>,
     metadata: Api<Metadata>,
     cache: Cache,
     leadership: Leadership,
@@ -132,16 +134,16 @@ impl Revoker {
             }
             let preconditions = Some(Preconditions { uid, resource_version: None });
             let params = DeleteParams { preconditions, ..DeleteParams::default() };
-            match with_timeout(self.timeout, self.api.delete(&binding, &params)).await {
-                Ok(_) => {
+            let content = [("/subjects", json!(access::node(&node).1.subjects))];
+            match remove(&self.api, &binding, &params, &content, self.timeout).await {
+                Ok(true) => {
                     tracing::warn!(node, "the node is revoked: removed its access");
                     self.revocations.count();
                     self.forget(binding);
                 }
                 // The binding was deleted or replaced, which the watch will report.
-                Err(failure) if matches!(failure.reason(), Reason::NotFound | Reason::Conflict) => {
-                    self.forget(binding);
-                }
+                Ok(false) => self.forget(binding),
+                Err(failure) if failure.reason() == Reason::Conflict => self.forget(binding),
                 Err(failure) => failed = Some(failure),
             }
         }

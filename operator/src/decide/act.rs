@@ -3,6 +3,8 @@
 //! Statuses, hats of nodes and fences are written with the `resourceVersion` of the object that the rules saw. An operator that was stopped for a
 //! while, or whose watch is late, therefore overwrites nothing that it does not know.
 
+mod full;
+
 use std::fmt::Debug;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -31,6 +33,7 @@ use crate::canary::FenceStatus;
 use crate::client::apply;
 use crate::context::Context;
 use crate::observe::{Cache, Cached, ClusterState, GrantPart, Known};
+use crate::removal::remove;
 
 /// Field manager in `metadata.managedFields`.
 const FIELD_MANAGER: &str = "hatrack-operator";
@@ -114,7 +117,12 @@ impl Actor {
             Action::Record(swap) => self.record(swap).await?,
             Action::SetStatus { binding, status } => {
                 let known = self.find(|world| world.binding(binding).cloned())?;
-                self.set_status(action, &known, &json!(status), self.bindings(&known)).await?;
+                match self.set_status(action, &known, &json!(status), self.bindings(&known)).await {
+                    Err(ActionError::Rejected(failure)) if failure.is_too_large() => {
+                        self.set_status_of_full(action, &known, json!(status)).await?;
+                    }
+                    written => written?,
+                }
             }
             Action::Unfinalize { binding } => self.unfinalize(action, binding).await?,
             Action::Delete { binding } => self.delete(action, binding).await?,
@@ -140,8 +148,10 @@ impl Actor {
                 self.set_status::<HatPolicy>(action, &known, &json!(status), Api::all(self.client.clone())).await?;
             }
             Action::Collect { swap } => {
-                self.delete_object(&self.swaps(), swap).await?;
-                self.applied(action);
+                match with_timeout(self.timeout, self.swaps().delete(swap, &DeleteParams::default())).await {
+                    Err(failure) if failure.reason() != Reason::NotFound => return Err(failure.into()),
+                    Ok(_) | Err(_) => self.applied(action),
+                }
             }
         }
         Ok(Done::Done)
@@ -410,22 +420,23 @@ impl Actor {
         let existed;
         match scope {
             Scope::Cluster => {
-                existed = self.delete_part(&Api::<ClusterRoleBinding>::all(client.clone()), &name, &name).await?;
-                self.delete_role(&Api::<ClusterRole>::all(client), &name, &name).await?;
+                existed =
+                    self.delete_part(&Api::<Decoded<ClusterRoleBinding>>::all(client.clone()), &name, &name).await?;
+                self.delete_role(&Api::<Decoded<ClusterRole>>::all(client), &name, &name).await?;
             }
             Scope::Namespace(namespace) => {
                 let key = format!("{namespace}/{name}");
-                existed = self.delete_part(&self.namespaced::<RoleBinding>(namespace), &name, &key).await?;
-                self.delete_role(&self.namespaced::<Role>(namespace), &name, &key).await?;
+                existed = self.delete_part(&self.namespaced::<Decoded<RoleBinding>>(namespace), &name, &key).await?;
+                self.delete_role(&self.namespaced::<Decoded<Role>>(namespace), &name, &key).await?;
             }
         }
         Ok(existed)
     }
 
     /// A role without its binding gives nothing. If its kind fails, it waits for the next list, so that it delays no end.
-    async fn delete_role<K>(&self, api: &Api<K>, name: &str, key: &str) -> Result<(), ApiError>
+    async fn delete_role<K>(&self, api: &Api<Decoded<K>>, name: &str, key: &str) -> Result<(), ApiError>
     where
-        K: Cached + Clone + DeserializeOwned + Debug,
+        K: Cached<DynamicType = ()> + GrantPart + Clone + DeserializeOwned + Debug,
     {
         if self.cache.subscribe().borrow().is_listed::<K>() {
             self.delete_part(api, name, key).await?;
@@ -433,25 +444,18 @@ impl Actor {
         Ok(())
     }
 
-    /// Deletes a role or binding. Returns whether it existed.
-    async fn delete_part<K>(&self, api: &Api<K>, name: &str, key: &str) -> Result<bool, ApiError>
+    /// Deletes a role or binding, and forgets it once it is gone. Returns whether it existed.
+    async fn delete_part<K>(&self, api: &Api<Decoded<K>>, name: &str, key: &str) -> Result<bool, ApiError>
     where
-        K: Cached + Clone + DeserializeOwned + Debug,
+        K: Cached<DynamicType = ()> + GrantPart + Clone + DeserializeOwned + Debug,
     {
-        let existed = self.delete_object(api, name).await?;
+        let mut content = vec![(if K::IS_ROLE { "/rules" } else { "/subjects" }, json!([]))];
+        if K::IS_ROLE && K::IS_CLUSTER_WIDE {
+            content.push(("/aggregationRule", Value::Null));
+        }
+        let existed = remove(api, name, &DeleteParams::default(), &content, self.timeout).await?;
         self.cache.update_own(|state| _ = K::forget(state, key));
         Ok(existed)
-    }
-
-    /// Deletes an object. Returns whether it existed.
-    async fn delete_object<K>(&self, api: &Api<K>, name: &str) -> Result<bool, ApiError>
-    where
-        K: Clone + DeserializeOwned + Debug,
-    {
-        match with_timeout(self.timeout, api.delete(name, &DeleteParams::default())).await {
-            Err(failure) if failure.reason() == Reason::NotFound => Ok(false),
-            deleted => deleted.map(|_| true),
-        }
     }
 }
 

@@ -1,10 +1,13 @@
 //! Assembles grants from their two objects, a role and its binding.
 //!
 //! A grant with one object missing differs from every complete grant, so the operator completes or removes it.
+//!
+//! Anybody who writes roles can use the UID of a binding with the name of another hat. The world has one grant for each UID and scope: that
+//! of the binding's hat. When it is gone, the next one takes its place and is withdrawn too.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hatrack_api::access::{MANAGED_BY, hat_of_role_name};
+use hatrack_api::access::{MANAGED_BY, hat_of_role_name, hat_role_name};
 use hatrack_api::hat_binding::ServiceAccountRef;
 use hatrack_hats::World;
 use hatrack_hats::authority::{Grant, Scope};
@@ -12,9 +15,12 @@ use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, PolicyRule, Ro
 use kube::core::ObjectMeta;
 use kube::{Resource, ResourceExt};
 
-/// The roles and role bindings of hats.
+/// The roles and role bindings of hats, by the UID of their HatBinding.
 #[derive(Debug, Default)]
-pub struct GrantParts(BTreeMap<String, PartialGrant>);
+pub struct GrantParts(BTreeMap<String, BTreeMap<Scope, ByHat>>);
+
+/// The grants with one UID and scope.
+type ByHat = BTreeMap<String, PartialGrant>;
 
 /// A grant whose role or binding may be missing.
 #[derive(Debug, Default)]
@@ -41,6 +47,20 @@ pub trait GrantPart: Resource {
 pub fn key(metadata: &ObjectMeta) -> String {
     let name = metadata.name.as_deref().unwrap_or_default();
     metadata.namespace.as_ref().map_or_else(|| name.to_owned(), |namespace| format!("{namespace}/{name}"))
+}
+
+/// UID, scope and hat of a key; `None` if the operator never gives such a name. Other names of roles may have spaces, `?` or `#`.
+fn parse(key: &str) -> Option<(&str, Scope, &str)> {
+    let (scope, name) = match key.split_once('/') {
+        Some((namespace, name)) => (Scope::Namespace(namespace.to_owned()), name),
+        None => (Scope::Cluster, key),
+    };
+    let (hat, uid) = hat_of_role_name(name)?;
+    let is_word = |word: &str| word.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
+    let is_hat = (1..=63).contains(&hat.len()) && is_word(hat) && hat.trim_matches('-') == hat;
+    let is_uid = uid.split('-').map(str::len).eq([8, 4, 4, 4, 12])
+        && uid.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b'-');
+    (is_hat && is_uid).then_some((uid, scope, hat))
 }
 
 macro_rules! role {
@@ -103,7 +123,9 @@ pub enum Known {
 
 impl GrantParts {
     pub fn compare<H: GrantPart>(&self, wanted: &H) -> Known {
-        let is_same = self.0.get(&key(wanted.meta())).and_then(|grant| {
+        let key = key(wanted.meta());
+        let is_same = parse(&key).and_then(|(uid, scope, hat)| {
+            let grant = self.0.get(uid)?.get(&scope)?.get(hat)?;
             Some(if H::IS_ROLE {
                 *grant.rules.as_ref()? == wanted.rules()
             } else {
@@ -119,11 +141,10 @@ impl GrantParts {
 
     /// Adds a role or binding. Returns whether that changes the grant.
     pub fn insert<H: GrantPart>(&mut self, part: &H, world: &mut World) -> bool {
-        if hat_of_role_name(&part.name_any()).is_none() {
-            return false;
-        }
         let key = key(part.meta());
-        let grant = self.0.entry(key.clone()).or_default();
+        let Some((uid, scope, hat)) = parse(&key) else { return false };
+        let grants = self.0.entry(uid.to_owned()).or_default().entry(scope.clone()).or_default();
+        let grant = grants.entry(hat.to_owned()).or_default();
         // An object without the label was changed by somebody, so it must differ from the wanted one.
         let is_ours = part.labels().get(MANAGED_BY.0).is_some_and(|by| by == MANAGED_BY.1);
         if H::IS_ROLE {
@@ -131,48 +152,68 @@ impl GrantParts {
         } else {
             grant.subject = Some(if is_ours { part.subject() } else { ServiceAccountRef::default() });
         }
-        self.update_world(&key, world)
+        update_world(uid, &scope, grants, world)
     }
 
     /// Removes a role or binding. Returns whether that changes the grant.
     pub fn remove<H: GrantPart>(&mut self, key: &str, world: &mut World) -> bool {
-        let Some(grant) = self.0.get_mut(key) else { return false };
+        let Some((uid, scope, hat)) = parse(key) else { return false };
+        let Some(scopes) = self.0.get_mut(uid) else { return false };
+        let Some(grants) = scopes.get_mut(&scope) else { return false };
+        let Some(grant) = grants.get_mut(hat) else { return false };
         if H::IS_ROLE {
             grant.rules = None;
         } else {
             grant.subject = None;
         }
-        self.update_world(key, world)
+        if grant.rules.is_none() && grant.subject.is_none() {
+            grants.remove(hat);
+        }
+        let is_news = update_world(uid, &scope, grants, world);
+        scopes.retain(|_, grants| !grants.is_empty());
+        if scopes.is_empty() {
+            self.0.remove(uid);
+        }
+        is_news
+    }
+
+    /// Chooses among the grants with the UID of a binding, which may have been listed before it. Returns whether that changes a grant.
+    pub fn choose(&self, uid: &str, world: &mut World) -> bool {
+        let contested = self.0.get(uid).into_iter().flatten().filter(|(_, grants)| grants.len() > 1);
+        contested.filter(|(scope, grants)| update_world(uid, scope, grants, world)).count() > 0
     }
 
     /// The keys of all grants that have this object.
     pub fn keys<H: GrantPart>(&self) -> BTreeSet<String> {
-        let known = self.0.iter().filter(|(key, grant)| {
-            let is_there = if H::IS_ROLE { grant.rules.is_some() } else { grant.subject.is_some() };
-            is_there && key.contains('/') != H::IS_CLUSTER_WIDE
-        });
-        known.map(|(key, _)| key.clone()).collect()
-    }
-
-    fn update_world(&mut self, key: &str, world: &mut World) -> bool {
-        let (scope, name) = match key.split_once('/') {
-            Some((namespace, name)) => (Scope::Namespace(namespace.to_owned()), name),
-            None => (Scope::Cluster, key),
-        };
-        let Some((hat, binding)) = hat_of_role_name(name) else { return false };
-        match self.0.get(key) {
-            Some(PartialGrant { rules: None, subject: None }) | None => {
-                self.0.remove(key);
-                world.forget_grant(binding, &scope)
+        let mut keys = BTreeSet::new();
+        for (uid, scopes) in &self.0 {
+            for (scope, grants) in scopes.iter().filter(|(scope, _)| (**scope == Scope::Cluster) == H::IS_CLUSTER_WIDE)
+            {
+                let known = grants
+                    .iter()
+                    .filter(|(_, grant)| if H::IS_ROLE { grant.rules.is_some() } else { grant.subject.is_some() });
+                keys.extend(known.map(|(hat, _)| match scope {
+                    Scope::Cluster => hat_role_name(hat, uid),
+                    Scope::Namespace(namespace) => format!("{namespace}/{}", hat_role_name(hat, uid)),
+                }));
             }
-            Some(PartialGrant { rules, subject }) => world.observe_grant(Grant {
-                binding: binding.to_owned(),
-                hat: hat.to_owned(),
-                scope,
-                rules: rules.clone().unwrap_or_default(),
-                subject: subject.clone().unwrap_or_default(),
-            }),
         }
+        keys
+    }
+}
+
+/// Shows the grant of the binding's hat. Without one, a role binding goes first, because a role alone gives nothing.
+fn update_world(uid: &str, scope: &Scope, grants: &ByHat, world: &mut World) -> bool {
+    let own = world.binding(uid).and_then(|binding| grants.get_key_value(&binding.spec.hat));
+    match own.or_else(|| grants.iter().max_by_key(|(_, grant)| grant.subject.is_some())) {
+        None => world.forget_grant(uid, scope),
+        Some((hat, PartialGrant { rules, subject })) => world.observe_grant(Grant {
+            binding: uid.to_owned(),
+            hat: hat.clone(),
+            scope: scope.clone(),
+            rules: rules.clone().unwrap_or_default(),
+            subject: subject.clone().unwrap_or_default(),
+        }),
     }
 }
 
@@ -182,7 +223,8 @@ mod tests {
 
     use super::*;
 
-    const NAME: &str = "hatrack:hat:executor:u-1";
+    const UID: &str = "8c595fba-808d-4ac6-9f6e-dc488d38e0f5";
+    const NAME: &str = "hatrack:hat:executor:8c595fba-808d-4ac6-9f6e-dc488d38e0f5";
 
     fn metadata() -> Value {
         json!({"name": NAME, "namespace": "a", "labels": {MANAGED_BY.0: MANAGED_BY.1}})
@@ -211,7 +253,7 @@ mod tests {
         assert!(!parts.insert(&role(), &mut world), "the same role again");
         let grants: Vec<Grant> = world.grants().cloned().collect();
         let [grant] = grants.as_slice() else { panic!("{grants:?}") };
-        assert_eq!((grant.hat.as_str(), grant.binding.as_str()), ("executor", "u-1"));
+        assert_eq!((grant.hat.as_str(), grant.binding.as_str()), ("executor", UID));
         assert_eq!(grant.scope, Scope::Namespace("a".to_owned()));
         assert_eq!((grant.subject.name.as_str(), grant.rules.len()), ("ann", 1));
         let key = key(&role().metadata);

@@ -181,7 +181,8 @@ impl Cached for HatBinding {
     }
 
     fn observe(self, state: &mut ClusterState, now: Duration) -> bool {
-        state.world.observe_binding(self, now)
+        let uid = self.key();
+        state.world.observe_binding(self, now) | state.grant_parts.choose(&uid, &mut state.world)
     }
 
     fn forget(state: &mut ClusterState, key: &str) -> bool {

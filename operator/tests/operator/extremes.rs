@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use fastrand::Rng;
 use hatrack_api::hat_binding::Phase;
 use hatrack_testbed::unique;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
 use crate::applicant;
@@ -32,6 +33,9 @@ const TIMES: [&str; 8] = [
     "2026-01-01T00:00:00.1234567890123Z",
     "2026-01-01t00:00:00z",
 ];
+
+/// Roles, role bindings and certificate requests may have these in their names, which a URL cannot hold as they are.
+const ODD_NAMES: [&str; ROUNDS] = ["a b", "a?b", "a#b", "\u{e4}\"<", "a"];
 
 fn pick<T: Clone>(rng: &mut Rng, values: &[T]) -> T {
     values[rng.usize(..values.len())].clone()
@@ -182,8 +186,13 @@ async fn feed(
 ) -> usize {
     let creator = if collection.ends_with("hatswaps") { forger } else { author };
     let mut accepted = 0;
-    for _ in 0..ROUNDS {
-        let name = unique("extreme");
+    for odd in ODD_NAMES {
+        let mut name = unique("extreme");
+        if collection.contains("/rbac.") {
+            name = format!("hatrack:hat:{name}:{odd}");
+        } else if collection.ends_with("requests") {
+            name.push_str(odd);
+        }
         for attempt in 0..=TRIES {
             let mut object = sample.clone();
             let spec = if sample["spec"].is_null() { &mut object } else { &mut object["spec"] };
@@ -200,6 +209,7 @@ async fn feed(
             break;
         }
         let writer = if ["nodes", "requests"].iter().any(|end| collection.ends_with(end)) { author } else { forger };
+        let name = utf8_percent_encode(&name, NON_ALPHANUMERIC);
         for _ in 0..if status.is_null() { 0 } else { TRIES } {
             if writer
                 .merge(&format!("{collection}/{name}/status"), &json!({"status": mutated(rng, status)}))

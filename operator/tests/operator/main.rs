@@ -19,6 +19,7 @@ mod machine;
 mod nats;
 mod nix;
 mod node_labels;
+mod obstacles;
 mod outages;
 mod placement;
 mod pod;
