@@ -46,7 +46,6 @@ fn escape(text: &[u8]) -> Option<(usize, u8)> {
     match text {
         [b'%', ..] => number(1..3, 16),
         [b'#', b'0', b'0'..=b'3', ..] => number(1..4, 8),
-        [b'^', b'[', ..] => Some((2, 0x1b)),
         [b'\\', b'x', ..] => number(2..4, 16),
         [b'\\', b'u', b'{', rest @ ..] => {
             let end = 3 + rest.iter().take(7).position(|byte| *byte == b'}')?;
@@ -56,7 +55,7 @@ fn escape(text: &[u8]) -> Option<(usize, u8)> {
         [b'\\', b'0'..=b'3', ..] => number(1..4, 8).or_else(|| number(1..2, 8)),
         [b'\\', b'n', ..] => Some((2, b'\n')),
         [b'\\', b'r', ..] => Some((2, b'\r')),
-        [b'\\', b'e', ..] => Some((2, 0x1b)),
+        [b'\\', b'e', ..] | [b'^', b'[', ..] => Some((2, 0x1b)),
         [b'\\', b't' | b'a' | b'b' | b'f' | b'v', ..] => Some((2, b'\t')),
         [b'\\', itself @ (b'\\' | b'"' | b'\'' | b'/' | b' '), ..] => Some((2, *itself)),
         // A colour separates words.
