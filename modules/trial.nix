@@ -39,7 +39,7 @@ let
       pkgs.coreutils
       pkgs.gnused
     ];
-    text = builtins.readFile ../fleet/src/update/charts.sh;
+    text = builtins.readFile ../crates/fleet/src/update/charts.sh;
   };
 
   trial = pkgs.writeShellApplication {

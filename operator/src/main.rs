@@ -1,4 +1,4 @@
-//! hatrack-operator: watches the cluster, asks the rules in `hats/` what to do, and does it.
+//! hatrack-operator: watches the cluster, asks the rules in `crates/hats/` what to do, and does it.
 //!
 //! ```text
 //!   watches ─> observe ──World──┬──> decide ──actions──> API server

@@ -5,7 +5,7 @@ slot=$1
 [[ $slot =~ ^([^/]+)/(([1-9][0-9.]*)\.)?([0-9]+)$ ]] || skip "$slot is no slot: see hatrack phones"
 controller=${BASH_REMATCH[1]} hubs=${BASH_REMATCH[3]} number=${BASH_REMATCH[4]}
 
-# The one name of a root hub's controller, as in discover/src/usb/place.rs. With a second name, a port would get past the keeper's rules.
+# The one name of a root hub's controller, as in crates/discover/src/usb/place.rs. With a second name, a port would get past the keeper's rules.
 controller_of() {
   local above lasting='.*/([[:xdigit:]]{4,}(:[[:xdigit:]]{2}:[[:xdigit:]]{2}\.[[:xdigit:]]|\.[^/]*))/'
   above=$(dirname "$(readlink --canonicalize "$1")")

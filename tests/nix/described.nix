@@ -1,4 +1,4 @@
-# Checks `lib.readHosts` on the folders that `nix run .#netboot -- --new` writes in fleet/tests, and that it wrote in the releases. Returns the
+# Checks `lib.readHosts` on the folders that `nix run .#netboot -- --new` writes in crates/fleet/tests, and that it wrote in the releases. Returns the
 # mistakes.
 self:
 let

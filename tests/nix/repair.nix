@@ -1,4 +1,4 @@
-# The texts of a server with all parts of repair. keeper/tests and tests/machine run them.
+# The texts of a server with all parts of repair. crates/repair/keeper/tests and tests/machine run them.
 self:
 let
   inherit (self.inputs.nixpkgs) lib;

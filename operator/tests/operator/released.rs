@@ -99,7 +99,7 @@ async fn cluster_of_the_release_continues_with_the_current_operator() {
     gone(&bindings, "lookout").await;
 }
 
-/// No operator runs, because it would let signals fade and proposals expire. `society/tests` has its decisions at the time of the record.
+/// No operator runs, because it would let signals fade and proposals expire. `crates/society/tests` has its decisions at the time of the record.
 #[tokio::test]
 async fn objects_of_ai_agents_of_the_releases_are_served_whole_and_are_valid() {
     const OBJECTS: &str = "agents/objects.json";

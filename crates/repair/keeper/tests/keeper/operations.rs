@@ -1,0 +1,126 @@
+//! `reboot` and `restart`, in the service manager of a user.
+
+use std::os::unix::fs::symlink;
+use std::path::PathBuf;
+
+use hatrack_fixtures::is_root;
+use hatrack_testbed::{ControlPlane, Options, kubectl};
+
+use crate::{SIGN_ALL, site};
+
+#[tokio::test]
+async fn reboot_leaves_etcd_its_majority() {
+    if !is_root("systemd") {
+        return;
+    }
+    let plane = ControlPlane::private(Options { audit: false, ..Options::default() }).await.unwrap();
+    let site = site("control-1").await;
+    symlink(kubectl().unwrap(), site.path("bin/kubectl")).unwrap();
+    site.script("systemd-notify", "").await;
+    site.manager.unit("reboot.target", "[Unit]\n");
+    let packages = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../packages");
+    let root = site.with("KUBECONFIG", plane.kubeconfig_for(&plane.admin_identity().unwrap()).unwrap());
+    // `others` has a letter for each other server with an address: up or down.
+    let reboot = async |node: &str, servers: u8, others: &str, refusal: &str| {
+        let urls: Vec<_> =
+            others.chars().map(|state| if state == 'u' { plane.url() } else { "https://127.0.0.1:1" }).collect();
+        let variables = format!("ARGUMENTS=now NODE={node} SERVERS={servers} OTHER_SERVERS='{}'", urls.join(" "));
+        let line = format!("{variables} {packages}/operation.sh {packages}/operations/reboot.sh now");
+        root.says(&line, if refusal.is_empty() { 0 } else { 75 }, refusal).await;
+        site.manager.until("reboot.target", if refusal.is_empty() { "active" } else { "inactive" }).await;
+        site.manager.run(&["stop", "reboot.target"]);
+    };
+    let boot = async |id: &str| {
+        let node = format!(
+            r#"{{"apiVersion": "v1", "kind": "Node", "metadata": {{"name": "a"}}, "status": {{"nodeInfo": {{"bootID": "{id}"}}}}}}"#
+        );
+        root.ok(&format!("kubectl delete --ignore-not-found node a; kubectl create --validate=false -f - <<<'{node}'"))
+            .await;
+    };
+    boot("first").await;
+    for (servers, others, refusal) in [
+        (1, "", ""),
+        (2, "u", ""),
+        (2, "d", "no other server is ready"),
+        (3, "ud", "etcd needs 2 of 3 servers, and 1 would be left"),
+        (3, "u", "etcd needs 2 of 3 servers"),
+        (4, "udu", "etcd needs 3 of 4 servers"),
+        (5, "duuu", ""),
+        (3, "uu", ""),
+    ] {
+        reboot("a", servers, others, refusal).await;
+    }
+
+    // The API server of `a` still answers.
+    reboot("b", 3, "uu", "a reboots since").await;
+    boot("second").await;
+    reboot("b", 3, "uu", "").await;
+    reboot("a", 3, "uu", "b reboots since").await;
+    root.ok(r#"kubectl -n kube-system patch lease hatrack-reboot -p '{"spec": {"acquireTime": "2020-01-01T00:00:00.000000Z"}}'"#).await;
+    reboot("a", 3, "uu", "").await;
+}
+
+#[tokio::test]
+async fn reboot_keeps_its_turn_unless_systemctl_fails() {
+    if !is_root("systemd") {
+        return;
+    }
+    let plane = ControlPlane::private(Options { audit: false, ..Options::default() }).await.unwrap();
+    let site = site("control-1").await;
+    symlink(kubectl().unwrap(), site.path("bin/kubectl")).unwrap();
+    let (kubeconfig, url) = (plane.kubeconfig_for(&plane.admin_identity().unwrap()).unwrap(), plane.url());
+    let (unit, root) = ("hatrack-op-reboot@now.service", site.with("KUBECONFIG", &kubeconfig));
+    // This systemctl returns only when the unit is being stopped.
+    let late = format!(
+        r#"mkdir late; real=$(command -v systemctl); printf '%s\n' '#!/bin/sh' "$real \"\$@\" || exit" \
+           "until [ \$($real show --value -p ActiveState {unit}) = deactivating ]; do sleep 0.05; done" >late/systemctl
+           chmod +x late/systemctl; echo "$PWD/late:$PATH""#
+    );
+    let (path, kubeconfig) = (site.ok(&late).await, kubeconfig.display());
+    let variables =
+        format!(r#""PATH={}" KUBECONFIG={kubeconfig} ARGUMENTS=now NODE=a "OTHER_SERVERS={url} {url}""#, path.trim());
+    site.operation("reboot", "usb-cycle", "packages/operations/reboot.sh", &variables);
+    for (target, state, holder) in [
+        ("RefuseManualStart=yes".to_owned(), "failed", ""),
+        (format!("Conflicts={unit}\nAfter={unit}"), "inactive", "a"),
+    ] {
+        site.manager.unit("reboot.target", &format!("[Unit]\n{target}\n"));
+        site.ok(&format!("systemctl daemon-reload; systemctl start {unit} || true")).await;
+        site.manager.until("reboot.target", if holder.is_empty() { "inactive" } else { "active" }).await;
+        let lease =
+            "kubectl -n kube-system get lease hatrack-reboot --ignore-not-found -o jsonpath={.spec.holderIdentity}";
+        assert_eq!(root.ok(lease).await.trim(), holder);
+        assert_eq!(site.manager.property(unit, "ActiveState"), state);
+    }
+}
+
+#[tokio::test]
+async fn another_name_of_a_unit_does_not_get_past_require_manual() {
+    if !is_root("systemd") {
+        return;
+    }
+    let site = site("control-1").await;
+    site.manager.unit("k3s.service", "[Service]\nExecStart=/bin/sleep infinity\n");
+    let file = PathBuf::from(site.manager.property("k3s.service", "FragmentPath"));
+    symlink("k3s.service", file.with_file_name("kube.service")).unwrap();
+    site.ok("systemctl daemon-reload; systemctl start k3s.service").await;
+    site.operation("restart", "usb-cycle", "packages/operations/restart.sh", "STEADY=0");
+    site.policy(&format!("{SIGN_ALL}[[require-manual]]\nscopes = ['restart:k3s.service']"));
+    let _programs = (site.start("apply").await, site.start("keep").await);
+    let run = || site.manager.property("k3s.service", "InvocationID");
+    let before = run();
+    site.says("otto op ask restart:k3s.service --why x", 1, "Held for a person").await;
+    for name in ["k3s", "kube.service"] {
+        site.says(&format!("otto op ask restart:{name} --why x"), 1, "is another name of k3s.service").await;
+    }
+    assert_eq!(run(), before);
+
+    // The configuration does not allow the Id.
+    for (arguments, name) in [("k3s", "k3s"), ("kube.*", "kube.service"), ("kube*", "kube.service")] {
+        let (before, variables) = (run(), format!("STEADY=0 ARGUMENTS={arguments}"));
+        site.operation("restart", "usb-cycle", "packages/operations/restart.sh", &variables);
+        site.says(&format!("hatrack op ask restart:{name} --why x"), 0, "Done").await;
+        assert_ne!(run(), before);
+    }
+    site.says("hatrack op ask restart:kube --why x", 1, "ask for restart:kube.service").await;
+}
