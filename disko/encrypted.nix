@@ -1,7 +1,7 @@
 # A LUKS partition that the machine's TPM unlocks. Without that TPM, the machine asks for the passphrase.
 #
 # nixos-anywhere copies the passphrase to /tmp/disk.key (--disk-encryption-keys). A layout must list the partition in
-# hatrack.tpm.disks: the installed system then binds its key to the state of Secure Boot (modules/tpm.nix).
+# hatrack.tpm.disks: the installed system then binds its key to the state of Secure Boot (modules/host/tpm.nix).
 {
   # Name of the unlocked device in /dev/mapper.
   name,

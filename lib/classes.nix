@@ -1,4 +1,4 @@
-# The classes of machines. modules/NAME.nix has the settings of each.
+# The classes of machines. modules/classes/NAME.nix has the settings of each.
 [
   "control-plane"
   "gpu-worker"

@@ -2,53 +2,53 @@
 inputs:
 let
   modules = {
-    adb = ./adb.nix;
-    agent = ./agent.nix;
-    argocd = ./argocd.nix;
-    base = ./base.nix;
-    cilium = ./cilium.nix;
-    cluster = ./cluster.nix;
-    control-plane = ./control-plane.nix;
-    coral = ./coral.nix;
-    disk-replacement = ./disk-replacement.nix;
-    disks = ./disks.nix;
-    enrollment = ./enrollment.nix;
-    firstaid = ./firstaid.nix;
-    fleet = ./fleet.nix;
-    gpu-worker = ./gpu-worker.nix;
-    hailo = ./hailo.nix;
-    installation = ./installation.nix;
-    k3s = ./k3s.nix;
-    keeper = ./keeper.nix;
-    ledger = ./ledger.nix;
-    longhorn = ./longhorn.nix;
-    manifests = ./manifests.nix;
-    nvidia = ./nvidia.nix;
-    operations = ./operations.nix;
-    operator = ./operator.nix;
-    ops = ./ops.nix;
-    personas = ./personas.nix;
-    phone-orchestrator = ./phone-orchestrator.nix;
-    pi-ai-hat = ./pi-ai-hat.nix;
-    report = ./report.nix;
-    secrets = ./secrets.nix;
-    society = ./society.nix;
-    static-address = ./static-address.nix;
-    tpm = ./tpm.nix;
-    trial = ./trial.nix;
-    updates = ./updates.nix;
-    usb-budget = ./usb-budget.nix;
-    worker = ./worker.nix;
-    workloads = ./workloads.nix;
-    zfs = ./zfs.nix;
+    adb = ./hardware/adb.nix;
+    agent = ./agent/agent.nix;
+    argocd = ./kubernetes/argocd.nix;
+    base = ./host/base.nix;
+    cilium = ./kubernetes/cilium.nix;
+    cluster = ./host/cluster.nix;
+    control-plane = ./classes/control-plane.nix;
+    coral = ./hardware/coral.nix;
+    disk-replacement = ./host/disk-replacement.nix;
+    disks = ./host/disks.nix;
+    enrollment = ./agent/enrollment.nix;
+    firstaid = ./repair/firstaid.nix;
+    fleet = ./fleet/fleet.nix;
+    gpu-worker = ./classes/gpu-worker.nix;
+    hailo = ./hardware/hailo.nix;
+    installation = ./host/installation.nix;
+    k3s = ./kubernetes/k3s.nix;
+    keeper = ./repair/keeper.nix;
+    ledger = ./repair/ledger.nix;
+    longhorn = ./kubernetes/longhorn.nix;
+    manifests = ./kubernetes/manifests.nix;
+    nvidia = ./hardware/nvidia.nix;
+    operations = ./repair/operations.nix;
+    operator = ./kubernetes/operator.nix;
+    ops = ./repair/ops.nix;
+    personas = ./repair/personas.nix;
+    phone-orchestrator = ./classes/phone-orchestrator.nix;
+    pi-ai-hat = ./classes/pi-ai-hat.nix;
+    report = ./host/report.nix;
+    secrets = ./host/secrets.nix;
+    society = ./kubernetes/society.nix;
+    static-address = ./host/static-address.nix;
+    tpm = ./host/tpm.nix;
+    trial = ./fleet/trial.nix;
+    updates = ./fleet/updates.nix;
+    usb-budget = ./hardware/usb-budget.nix;
+    worker = ./classes/worker.nix;
+    workloads = ./kubernetes/workloads.nix;
+    zfs = ./host/zfs.nix;
   };
 in
 modules
 // {
   # Not for hosts: the system that machines start from the network.
-  installer = ./installer.nix;
+  installer = ./fleet/installer.nix;
   # Not in `default`, because it builds the host as an SD card image.
-  pi-image = ./pi-image.nix;
+  pi-image = ./hardware/pi-image.nix;
 
   default = {
     imports = [

@@ -1,4 +1,4 @@
-# The folder from which `nix run .#netboot` starts machines, made of a system with modules/installer.nix.
+# The folder from which `nix run .#netboot` starts machines, made of a system with modules/fleet/installer.nix.
 { config, pkgs, ... }:
 let
   inherit (config.system) build;

@@ -37,7 +37,7 @@ impl Server {
         fs::write(folder.join("imported.json"), status.to_string()).unwrap();
         let output = Command::new("sh")
             .args(["-c", r#"tar -czf "$IMAGE" manifest.json && exec "$0""#])
-            .arg(k8s("../packages/workloads.sh"))
+            .arg(k8s("../modules/kubernetes/workloads.sh"))
             .current_dir(folder)
             .env("PATH", format!("{}:{}", folder.display(), std::env::var("PATH").unwrap()))
             .env("HOME", folder)

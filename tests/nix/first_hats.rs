@@ -73,7 +73,7 @@ impl Server {
     }
 
     async fn give(&self) {
-        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../packages/first-hats.sh");
+        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../modules/kubernetes/first-hats.sh");
         let mut command = self.command("bash");
         command.arg(script).env("POLICY", &self.policy).env("HATS", self.folder.path().join("hats"));
         let output = command.output().await.unwrap();

@@ -1,4 +1,4 @@
-//! The hosts of the flake, as `modules/fleet.nix` and `modules/trial.nix` describe them.
+//! The hosts of the flake, as `modules/fleet/fleet.nix` and `modules/fleet/trial.nix` describe them.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

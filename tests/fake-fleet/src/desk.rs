@@ -73,7 +73,7 @@ impl Desk {
         self.set_system_with(name, system, boot_hash, &json!({}));
     }
 
-    /// The same with further facts of `modules/trial.nix`.
+    /// The same with further facts of `modules/fleet/trial.nix`.
     pub fn set_system_with(&self, name: &str, system: &str, boot_hash: &str, more: &Value) {
         let path = format!("/nix/store/{system}");
         let mut facts = json!({"path": path, "derivation": format!("{path}.drv"), "bootHash": boot_hash, "bootsOnce": true, "k3s": null,

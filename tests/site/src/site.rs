@@ -78,7 +78,7 @@ impl Site {
             .unwrap()
             .replace(
                 "/nix/store/hatrack-operation/bin/hatrack-operation",
-                &format!("{REPOSITORY}/packages/operation.sh"),
+                &format!("{REPOSITORY}/modules/repair/operation.sh"),
             )
             .replace(&format!("/nix/store/hatrack-op-{like}.sh"), &format!("{REPOSITORY}/{script}"))
             .replace("/var/lib/hatrack-stopped", self.path("stopped").to_str().unwrap());

@@ -15,7 +15,7 @@ use crate::soon;
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/manager.sh");
 
-/// As in `modules/agent.nix`.
+/// As in `modules/agent/agent.nix`.
 const TARGET: &str = "[Unit]\nDescription=Hat %i\n";
 
 /// A user's systemd. It ends with this value, and its units with it.

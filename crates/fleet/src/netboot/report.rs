@@ -1,4 +1,4 @@
-//! What an installer says about its machine (`packages/report.sh`). Anybody on the cable can send one.
+//! What an installer says about its machine (`modules/fleet/report.sh`). Anybody on the cable can send one.
 
 use anyhow::{Context as _, Result, ensure};
 use base64::Engine as _;

@@ -1,4 +1,4 @@
-//! `packages/pull.sh` with real git and signatures. A stand-in for the updater prints its arguments and runs the script `outcome`.
+//! `modules/fleet/pull.sh` with real git and signatures. A stand-in for the updater prints its arguments and runs the script `outcome`.
 
 use hatrack_fake_fleet::{Desk, Run};
 use tokio::process::Command;
@@ -18,7 +18,7 @@ async fn commit(desk: &Desk, option: &str) -> String {
 }
 
 fn pull(desk: &Desk) -> Run {
-    let mut command = desk.here(Command::new(Desk::source("packages/pull.sh")));
+    let mut command = desk.here(Command::new(Desk::source("modules/fleet/pull.sh")));
     command.arg(desk.at("origin")).arg("main").arg(desk.at("signers")).arg("--at-once=4");
     command.env("HATRACK_TRIAL", "trial").env("HATRACK_SYSTEM", "bin");
     Run::start(command)

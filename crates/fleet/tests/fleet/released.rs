@@ -14,7 +14,7 @@ fn commands_and_flags_of_the_releases_still_exist() {
 /// into that folder. Stand-ins record the calls of the programs that would change a machine.
 async fn rebooted(release: Release, system: &str) -> Desk {
     let desk = crate::desk();
-    install(&desk, "hatrack-trial", "packages/trial.sh");
+    install(&desk, "hatrack-trial", "modules/fleet/trial.sh");
     desk.write("var/lib/hatrack-trial/trial", moved(&desk, &release.text("trial")));
     for program in ["systemctl", "systemd-run", "bootctl", "sleep", "switch-to-configuration"] {
         desk.stand_in(program, r#"echo "${0##*/} $*" >>calls"#);

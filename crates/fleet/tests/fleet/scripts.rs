@@ -34,11 +34,11 @@ const SYSTEMCTL: &str = r#"case $1 in
 async fn server() -> Desk {
     let desk = crate::desk();
     for (program, source) in [
-        ("hatrack-trial", "packages/trial.sh"),
+        ("hatrack-trial", "modules/fleet/trial.sh"),
         ("hatrack-charts", "crates/fleet/src/update/charts.sh"),
         ("look", "crates/fleet/src/update/look.sh"),
-        ("hatrack-operation", "packages/operation.sh"),
-        ("rollback.sh", "packages/operations/rollback.sh"),
+        ("hatrack-operation", "modules/repair/operation.sh"),
+        ("rollback.sh", "modules/repair/operations/rollback.sh"),
     ] {
         install(&desk, program, source);
     }

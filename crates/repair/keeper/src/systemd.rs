@@ -15,7 +15,7 @@ const PROPERTIES: Option<&str> = Some("org.freedesktop.DBus.Properties");
 
 const TIMEOUT: Duration = Duration::from_mins(1);
 
-/// Exit statuses of `packages/operation.sh`. A unit that `ExecCondition=` skips is unloaded at once, and leaves nothing to read.
+/// Exit statuses of `modules/repair/operation.sh`. A unit that `ExecCondition=` skips is unloaded at once, and leaves nothing to read.
 const SKIPPED: i32 = 75;
 const TERMINATED: i32 = 143;
 

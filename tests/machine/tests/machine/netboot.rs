@@ -28,8 +28,8 @@ async fn a_machine_that_boots_from_the_network_keeps_its_disk_until_the_answer_i
     let mut payload = Payload::default();
     payload.program("/usr/bin/hatrack", &program("hatrack").unwrap()).unwrap();
     payload.borrow("/usr/bin/curl").unwrap();
-    for script in ["report.sh", "look.sh"] {
-        payload.script(&format!("/opt/{script}"), fs::read(Desk::source("packages").join(script)).unwrap()).unwrap();
+    for (folder, script) in [("modules/fleet", "report.sh"), ("packages", "look.sh")] {
+        payload.script(&format!("/opt/{script}"), fs::read(Desk::source(folder).join(script)).unwrap()).unwrap();
     }
     payload.file("/etc/systemd/network/10-test.network", "[Match]\nDriver=virtio_net\n[Network]\nDHCP=ipv4\n").unwrap();
     let netboot = || desk.fleet_on(&lan, "netboot --interface br0 gpu-1 -- --identity key --wait 0");

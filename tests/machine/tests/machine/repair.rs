@@ -37,17 +37,17 @@ async fn server(mut payload: Payload) -> Machine {
         let content = content.replace("STEADY=60", "STEADY=1").replace("OnActiveSec=2m", "OnActiveSec=1s");
         file(&format!("/etc/systemd/system/{name}"), &content.replace("WatchdogSec=120", ""));
     }
-    for (name, content) in files("packages/operations") {
+    for (name, content) in files("modules/repair/operations") {
         file(&format!("/nix/store/hatrack-op-{name}"), &content);
     }
     for (name, source) in [
-        ("operation", "operation"),
-        ("trial", "trial"),
-        ("wake", "persona-wake"),
-        ("persona", "persona"),
-        ("firstaid", "firstaid"),
+        ("operation", "repair/operation"),
+        ("trial", "fleet/trial"),
+        ("wake", "repair/persona-wake"),
+        ("persona", "repair/persona"),
+        ("firstaid", "repair/firstaid"),
     ] {
-        let script = fs::read_to_string(format!("{REPOSITORY}/packages/{source}.sh")).unwrap();
+        let script = fs::read_to_string(format!("{REPOSITORY}/modules/{source}.sh")).unwrap();
         file(&format!("/nix/store/hatrack-{name}/bin/hatrack-{name}"), &script);
     }
     let rendered = |name| text("repair", name).unwrap();

@@ -36,7 +36,7 @@ async fn boot(mut payload: Payload) -> Machine {
         payload.file(&at("kernel-params"), parameters).unwrap();
         payload.file(&at("hatrack-boot"), name).unwrap();
     }
-    payload.script(TRIAL, fs::read(Desk::source("packages/trial.sh")).unwrap()).unwrap();
+    payload.script(TRIAL, fs::read(Desk::source("modules/fleet/trial.sh")).unwrap()).unwrap();
     payload.script("/usr/bin/nix-env", stand_in("nix-env")).unwrap();
     payload.script("/etc/systemd/system-generators/links", stand_in("links")).unwrap();
     payload.program("/usr/bin/bootctl", &boot_files().unwrap().join("bootctl")).unwrap();

@@ -39,7 +39,7 @@ async fn drain_uncordon_and_token_act_verify_and_undo() {
     std::os::unix::fs::symlink(kubectl().unwrap(), site.path("bin/kubectl")).unwrap();
     let variables = format!("KUBECONFIG={} TOKENS={}", kubeconfig.display(), site.path("tokens").display());
     for name in ["drain", "uncordon", "token"] {
-        site.operation(name, name, &format!("packages/operations/{name}.sh"), &variables);
+        site.operation(name, name, &format!("modules/repair/operations/{name}.sh"), &variables);
     }
     let (_apply, admin) = (site.start("apply").await, site.with("KUBECONFIG", kubeconfig));
     admin.ok(&format!("kubectl create --validate=false -f - <<<'{OBJECTS}'")).await;

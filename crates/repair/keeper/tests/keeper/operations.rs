@@ -18,14 +18,14 @@ async fn reboot_leaves_etcd_its_majority() {
     symlink(kubectl().unwrap(), site.path("bin/kubectl")).unwrap();
     site.script("systemd-notify", "").await;
     site.manager.unit("reboot.target", "[Unit]\n");
-    let packages = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../packages");
+    let scripts = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../modules/repair");
     let root = site.with("KUBECONFIG", plane.kubeconfig_for(&plane.admin_identity().unwrap()).unwrap());
     // `others` has a letter for each other server with an address: up or down.
     let reboot = async |node: &str, servers: u8, others: &str, refusal: &str| {
         let urls: Vec<_> =
             others.chars().map(|state| if state == 'u' { plane.url() } else { "https://127.0.0.1:1" }).collect();
         let variables = format!("ARGUMENTS=now NODE={node} SERVERS={servers} OTHER_SERVERS='{}'", urls.join(" "));
-        let line = format!("{variables} {packages}/operation.sh {packages}/operations/reboot.sh now");
+        let line = format!("{variables} {scripts}/operation.sh {scripts}/operations/reboot.sh now");
         root.says(&line, if refusal.is_empty() { 0 } else { 75 }, refusal).await;
         site.manager.until("reboot.target", if refusal.is_empty() { "active" } else { "inactive" }).await;
         site.manager.run(&["stop", "reboot.target"]);
@@ -79,7 +79,7 @@ async fn reboot_keeps_its_turn_unless_systemctl_fails() {
     let (path, kubeconfig) = (site.ok(&late).await, kubeconfig.display());
     let variables =
         format!(r#""PATH={}" KUBECONFIG={kubeconfig} ARGUMENTS=now NODE=a "OTHER_SERVERS={url} {url}""#, path.trim());
-    site.operation("reboot", "usb-cycle", "packages/operations/reboot.sh", &variables);
+    site.operation("reboot", "usb-cycle", "modules/repair/operations/reboot.sh", &variables);
     for (target, state, holder) in [
         ("RefuseManualStart=yes".to_owned(), "failed", ""),
         (format!("Conflicts={unit}\nAfter={unit}"), "inactive", "a"),
@@ -104,7 +104,7 @@ async fn another_name_of_a_unit_does_not_get_past_require_manual() {
     let file = PathBuf::from(site.manager.property("k3s.service", "FragmentPath"));
     symlink("k3s.service", file.with_file_name("kube.service")).unwrap();
     site.ok("systemctl daemon-reload; systemctl start k3s.service").await;
-    site.operation("restart", "usb-cycle", "packages/operations/restart.sh", "STEADY=0");
+    site.operation("restart", "usb-cycle", "modules/repair/operations/restart.sh", "STEADY=0");
     site.policy(&format!("{SIGN_ALL}[[require-manual]]\nscopes = ['restart:k3s.service']"));
     let _programs = (site.start("apply").await, site.start("keep").await);
     let run = || site.manager.property("k3s.service", "InvocationID");
@@ -118,7 +118,7 @@ async fn another_name_of_a_unit_does_not_get_past_require_manual() {
     // The configuration does not allow the Id.
     for (arguments, name) in [("k3s", "k3s"), ("kube.*", "kube.service"), ("kube*", "kube.service")] {
         let (before, variables) = (run(), format!("STEADY=0 ARGUMENTS={arguments}"));
-        site.operation("restart", "usb-cycle", "packages/operations/restart.sh", &variables);
+        site.operation("restart", "usb-cycle", "modules/repair/operations/restart.sh", &variables);
         site.says(&format!("hatrack op ask restart:{name} --why x"), 0, "Done").await;
         assert_ne!(run(), before);
     }

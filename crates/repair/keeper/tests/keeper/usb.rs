@@ -40,8 +40,8 @@ fn both_halves_of_a_socket_are_switched_and_no_hub() {
              MACHINE_LOCK=/sys/lock ARGUMENTS='*' \"$0/operation.sh\" \"$0/operations/usb-cycle.sh\" {slot} 2>&1; echo status $?
              grep -rlx 0 --include disable /sys/devices | grep -o '[^/]*-port[0-9]' | sort"
         );
-        let packages = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../packages");
-        let output = Command::new("unshare").args(["--mount", "bash", "-ec", &script, packages]).output().unwrap();
+        let scripts = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../modules/repair");
+        let output = Command::new("unshare").args(["--mount", "bash", "-ec", &script, scripts]).output().unwrap();
         assert!(String::from_utf8_lossy(&output.stdout).ends_with(expected), "{slot}: {output:?}");
     }
 }

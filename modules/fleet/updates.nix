@@ -21,11 +21,11 @@ let
       pkgs.kubectl
       pkgs.openssh
     ];
-    text = builtins.readFile ../packages/pull.sh;
+    text = builtins.readFile ./pull.sh;
   };
   signers = pkgs.writeText "allowed-signers" (lib.concatMapStrings (key: "* ${key}\n") cfg.signers);
   ssh = "-i ${toString cfg.sshKeyFile} -o IdentitiesOnly=yes -o StrictHostKeyChecking=yes";
-  hardening = import ../lib/hardening.nix;
+  hardening = import ../../lib/hardening.nix;
 in
 {
   _class = "nixos";
@@ -66,7 +66,7 @@ in
     };
 
     sshKeyFile = mkOption {
-      type = types.nullOr (import ../lib/secret-path.nix { inherit lib; });
+      type = types.nullOr (import ../../lib/secret-path.nix { inherit lib; });
       default = null;
       description = ''
         Private ssh key with which this machine logs in to all hosts, and to the repository. If {option}`hatrack.secrets.file`

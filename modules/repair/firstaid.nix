@@ -9,7 +9,7 @@ let
   inherit (config.hatrack) agent host k3s;
   script = pkgs.writeShellApplication {
     name = "hatrack-firstaid";
-    text = builtins.readFile ../packages/firstaid.sh;
+    text = builtins.readFile ./firstaid.sh;
   };
 in
 {

@@ -7,7 +7,7 @@
 let
   inherit (lib) mkOption types;
   cfg = config.hatrack;
-  ipAddress = import ../lib/ip-address.nix { inherit lib; };
+  ipAddress = import ../../lib/ip-address.nix { inherit lib; };
 
   peers = lib.filterAttrs (name: _: name != cfg.host.name) cfg.cluster.hosts;
   namesSharing =
@@ -58,7 +58,7 @@ in
       };
 
       class = mkOption {
-        type = types.enum (import ../lib/classes.nix);
+        type = types.enum (import ../../lib/classes.nix);
         description = "Purpose of the machine, which selects its services.";
       };
 

@@ -10,8 +10,8 @@ let
   inherit (config.hatrack) agent host k3s;
   cfg = agent.enrollment;
 
-  secretPath = import ../lib/secret-path.nix { inherit lib; };
-  hardening = import ../lib/hardening.nix;
+  secretPath = import ../../lib/secret-path.nix { inherit lib; };
+  hardening = import ../../lib/hardening.nix;
 
   byToken = cfg.by == "token";
   byKubelet = cfg.by == "kubelet";

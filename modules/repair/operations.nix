@@ -14,7 +14,7 @@ let
     k3s
     ;
   cfg = config.hatrack.ops;
-  ops = import ../lib/ops.nix { inherit config lib; };
+  ops = import ../../lib/ops.nix { inherit config lib; };
   enabled = lib.filterAttrs (_: operation: operation.enable) cfg.operations;
 
   option =
@@ -109,7 +109,7 @@ let
       pkgs.util-linux
     ]
     ++ lib.optional serves pkgs.kubectl;
-    text = builtins.readFile ../packages/operation.sh;
+    text = builtins.readFile ./operation.sh;
   };
 
   unit = name: operation: {
@@ -182,7 +182,7 @@ in
       operations = lib.mapAttrs (
         name: defaults:
         lib.mapAttrsRecursive (_: lib.mkDefault) (
-          defaults // { script = builtins.readFile ../packages/operations/${name}.sh; }
+          defaults // { script = builtins.readFile ./operations/${name}.sh; }
         )
       ) builtIn;
       settings.operations = lib.mapAttrs (_: operation: {

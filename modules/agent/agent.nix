@@ -15,8 +15,8 @@ let
 
   port = lib.toInt (lib.last (lib.splitString ":" cfg.settings.listen));
 
-  secretPath = import ../lib/secret-path.nix { inherit lib; };
-  checked = import ../lib/checked-config.nix { inherit lib pkgs; };
+  secretPath = import ../../lib/secret-path.nix { inherit lib; };
+  checked = import ../../lib/checked-config.nix { inherit lib pkgs; };
 
   # polkit gets only the name of the unit: nothing but this regular expression keeps the agent from other units.
   polkitRule = ''
@@ -33,7 +33,7 @@ let
   migMonitor = pkgs.writeShellApplication {
     name = "hatrack-mig-monitor";
     runtimeInputs = [ pkgs.coreutils ];
-    text = builtins.readFile ../packages/mig-monitor.sh;
+    text = builtins.readFile ./mig-monitor.sh;
   };
 
   # The operator gives a node this many seconds to stop a hat, then moves the hat to another node.
@@ -139,7 +139,7 @@ in
       ];
       restartTriggers = [ config.environment.etc."hatrack/agent.toml".source ];
       unitConfig.StartLimitIntervalSec = 0;
-      serviceConfig = import ../lib/hardening.nix // {
+      serviceConfig = import ../../lib/hardening.nix // {
         ExecStart = "${lib.getExe cfg.package} run --config /etc/hatrack/agent.toml";
         ExecReload = "${lib.getExe' pkgs.coreutils "kill"} -HUP $MAINPID";
         Type = "notify";
@@ -191,7 +191,7 @@ in
       after = [ "nvidia-persistenced.service" ];
       # Drivers before 450 have no MIG.
       unitConfig.ConditionPathExists = "/proc/driver/nvidia-caps/mig-minors";
-      serviceConfig = import ../lib/hardening.nix // {
+      serviceConfig = import ../../lib/hardening.nix // {
         ExecStart = lib.getExe migMonitor;
         Type = "oneshot";
         CapabilityBoundingSet = "CAP_MKNOD";
@@ -212,7 +212,7 @@ in
     };
 
     networking.firewall.extraCommands = lib.mkIf (cfg.metricsFor != [ ]) (
-      import ../lib/metrics-firewall.nix { inherit lib; } port cfg.metricsFor
+      import ../../lib/metrics-firewall.nix { inherit lib; } port cfg.metricsFor
     );
   };
 }

@@ -27,7 +27,7 @@ in
     };
 
     hostKey = lib.mkOption {
-      type = import ../lib/secret-path.nix { inherit lib; };
+      type = import ../../lib/secret-path.nix { inherit lib; };
       default = "/var/lib/sops-nix/key.txt";
       description = ''
         Path of the host's age key, which decrypts its secrets. The installer puts the key there before the first boot.

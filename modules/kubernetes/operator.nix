@@ -9,9 +9,9 @@ let
   inherit (lib) mkOption types;
   cfg = config.hatrack.operator;
   toml = pkgs.formats.toml { };
-  checked = import ../lib/checked-config.nix { inherit lib pkgs; };
+  checked = import ../../lib/checked-config.nix { inherit lib pkgs; };
 
-  secretPath = import ../lib/secret-path.nix { inherit lib; };
+  secretPath = import ../../lib/secret-path.nix { inherit lib; };
   secretFiles = [
     {
       name = "api.kubeconfig";
@@ -31,7 +31,7 @@ let
       pkgs.openssl
       pkgs.systemd
     ];
-    text = builtins.readFile ../packages/operator-access.sh;
+    text = builtins.readFile ../../packages/operator-access.sh;
   };
   accessFolder = "hatrack-operator";
 in
@@ -90,7 +90,7 @@ in
         RESTART = "hatrack-operator.service";
       };
       unitConfig.StartLimitIntervalSec = 0;
-      serviceConfig = import ../lib/hardening.nix // {
+      serviceConfig = import ../../lib/hardening.nix // {
         Type = "oneshot";
         ExecStart = lib.getExe access;
         # At the first boot, the API server does not answer yet.
@@ -130,7 +130,7 @@ in
       ];
       restartTriggers = [ config.environment.etc."hatrack/operator.toml".source ];
       unitConfig.StartLimitIntervalSec = 0;
-      serviceConfig = import ../lib/hardening.nix // {
+      serviceConfig = import ../../lib/hardening.nix // {
         ExecStart = "${lib.getExe cfg.package} run --config /etc/hatrack/operator.toml";
         Type = "notify";
         WatchdogSec = 60;

@@ -82,7 +82,7 @@ in
         luks = lib.catAttrs "name" luks;
       };
       encrypted = luks != [ ];
-      network = import ../lib/network-facts.nix { inherit config lib; };
+      network = import ../../lib/network-facts.nix { inherit config lib; };
       sshPorts = config.services.openssh.ports;
       # Path of the key that decrypts the host's secrets.
       hostKey = if config.hatrack.secrets.file == null then null else config.hatrack.secrets.hostKey;

@@ -9,7 +9,7 @@ let
   inherit (lib) mkOption types;
   inherit (config.hatrack) agent host;
   cfg = config.hatrack.ops;
-  ops = import ../lib/ops.nix { inherit config lib; };
+  ops = import ../../lib/ops.nix { inherit config lib; };
   toml = pkgs.formats.toml { };
 
   file = toml.generate "ops.toml" cfg.settings;
@@ -130,7 +130,7 @@ in
         description = "A NATS server with JetStream, outside Kubernetes. It carries requests, orders and journals between machines.";
       };
       credentialsFile = mkOption {
-        type = types.nullOr (import ../lib/secret-path.nix { inherit lib; });
+        type = types.nullOr (import ../../lib/secret-path.nix { inherit lib; });
         default = null;
         description = "File on the machine with its `.creds` for that server.";
       };
@@ -238,7 +238,7 @@ in
 
     # The same readers as for the agent's metrics.
     networking.firewall.extraCommands = lib.mkIf (agent.metricsFor != [ ]) (
-      import ../lib/metrics-firewall.nix { inherit lib; } port agent.metricsFor
+      import ../../lib/metrics-firewall.nix { inherit lib; } port agent.metricsFor
     );
   };
 }

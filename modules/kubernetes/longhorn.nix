@@ -101,7 +101,7 @@ in
       # No target guarantees that the disk is mounted: the boot does not wait for it, because it may be dead.
       unitConfig.RequiresMountsFor = cfg.dataPath;
       before = [ "k3s.service" ];
-      serviceConfig = import ../lib/hardening.nix // {
+      serviceConfig = import ../../lib/hardening.nix // {
         Type = "oneshot";
         RemainAfterExit = true;
         ExecStart = lib.getExe preflight;

@@ -11,7 +11,7 @@
 }:
 let
   cfg = config.hatrack.tpm;
-  hardening = import ../lib/hardening.nix;
+  hardening = import ../../lib/hardening.nix;
 
   tpm = pkgs.writeShellApplication {
     name = "hatrack-tpm";
@@ -23,7 +23,7 @@ let
     ];
     text = ''
       set -- "$@" ${lib.escapeShellArgs cfg.disks}
-      ${builtins.readFile ../packages/tpm.sh}'';
+      ${builtins.readFile ./tpm.sh}'';
   };
 in
 {

@@ -13,7 +13,7 @@ let
     k3s
     personas
     ;
-  ops = import ../lib/ops.nix { inherit config lib; };
+  ops = import ../../lib/ops.nix { inherit config lib; };
 
   option =
     type: default: description:
@@ -62,7 +62,7 @@ let
           forms in docs/personas.md, and no others.
         '';
     credentials =
-      option (types.attrsOf (import ../lib/secret-path.nix { inherit lib; })) { }
+      option (types.attrsOf (import ../../lib/secret-path.nix { inherit lib; })) { }
         "Variables such as the key of its model, each with the file on the machine that has the value.";
     addresses =
       option (types.listOf types.str) [ ]
@@ -106,7 +106,7 @@ let
     unitConfig = ops.unlessStopped // {
       StartLimitIntervalSec = 0;
     };
-    serviceConfig = import ../lib/hardening.nix // {
+    serviceConfig = import ../../lib/hardening.nix // {
       Type = "oneshot";
       Group = userOf name;
       PrivateDevices = true;
@@ -134,9 +134,7 @@ let
         WAKE_FOR = lib.concatStringsSep "|" persona.wakeFor;
       };
       serviceConfig = {
-        ExecStart = "${
-          script "hatrack-wake" ../packages/persona-wake.sh [ config.hatrack.ops.package ]
-        } ${name}";
+        ExecStart = "${script "hatrack-wake" ./persona-wake.sh [ config.hatrack.ops.package ]} ${name}";
         RuntimeDirectory = "hatrack-wake-${name}";
         RuntimeDirectoryMode = "0750";
         RuntimeDirectoryPreserve = true;
@@ -157,7 +155,7 @@ let
       serviceConfig = {
         ExecStart = toString (
           [
-            (script "hatrack-persona" ../packages/persona.sh [
+            (script "hatrack-persona" ./persona.sh [
               pkgs.bash
               pkgs.hatrack
               pkgs.jq

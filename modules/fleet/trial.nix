@@ -39,7 +39,7 @@ let
       pkgs.coreutils
       pkgs.gnused
     ];
-    text = builtins.readFile ../crates/fleet/src/update/charts.sh;
+    text = builtins.readFile ../../crates/fleet/src/update/charts.sh;
   };
 
   trial = pkgs.writeShellApplication {
@@ -57,7 +57,7 @@ let
     text = ''
       BOOT_PARTITION=${lib.escapeShellArg bootPartition}
       FIRMWARE_PARTITION=${lib.escapeShellArg (lib.optionalString hasFirmware firmware.path)}
-      ${builtins.readFile ../packages/trial.sh}'';
+      ${builtins.readFile ./trial.sh}'';
   };
 
   # Of everything that only a boot puts to the test. It is known without a build, so that a dry run can say who reboots.

@@ -18,7 +18,7 @@ let
       pkgs.nixos-facter
       pkgs.util-linux
     ];
-    text = builtins.readFile ../packages/report.sh;
+    text = builtins.readFile ./report.sh;
   };
 in
 {
@@ -39,7 +39,7 @@ in
     wantedBy = [ "multi-user.target" ];
     after = [ "sshd.service" ];
     serviceConfig = {
-      ExecStart = "${lib.getExe report} ${../packages/look.sh}";
+      ExecStart = "${lib.getExe report} ${../../packages/look.sh}";
       Restart = "on-failure";
     };
   };

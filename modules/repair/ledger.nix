@@ -9,7 +9,7 @@ let
   inherit (lib) mkOption types;
   inherit (config.hatrack) cluster host;
   cfg = config.hatrack.ops.ledger;
-  ops = import ../lib/ops.nix { inherit config lib; };
+  ops = import ../../lib/ops.nix { inherit config lib; };
 
   otherWriters = lib.attrNames (
     lib.filterAttrs (name: peer: name != host.name && peer.writesLedger or false) cluster.hosts
@@ -52,7 +52,7 @@ in
     };
 
     sshKeyFile = mkOption {
-      type = types.nullOr (import ../lib/secret-path.nix { inherit lib; });
+      type = types.nullOr (import ../../lib/secret-path.nix { inherit lib; });
       default = null;
       description = "File on the machine with the ssh key for the remote, whose host belongs in {option}`programs.ssh.knownHosts`.";
     };
@@ -111,7 +111,7 @@ in
             description = "hatrack: Radicle node of the ledger";
             wantedBy = [ "multi-user.target" ];
             unitConfig.ConditionPathExists = "${home}/.radicle/keys/radicle";
-            serviceConfig = import ../lib/hardening.nix // {
+            serviceConfig = import ../../lib/hardening.nix // {
               # --force: in place of a socket that a crash has left.
               ExecStart = "${lib.getExe' pkgs.radicle-node "radicle-node"} --force";
               User = "hatrack-ledger";

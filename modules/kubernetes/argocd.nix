@@ -15,13 +15,13 @@ let
         value = builtins.readFile file;
       })
       {
-        ClusterNode = ../k8s/apps/health/clusternode.lua;
-        Hat = ../k8s/apps/health/hat.lua;
-        HatBinding = ../k8s/apps/health/hatbinding.lua;
-        Agent = ../k8s/apps/health/agent.lua;
-        Memory = ../k8s/apps/health/memory.lua;
-        Proposal = ../k8s/apps/health/proposal.lua;
-        Umwelt = ../k8s/apps/health/umwelt.lua;
+        ClusterNode = ../../k8s/apps/health/clusternode.lua;
+        Hat = ../../k8s/apps/health/hat.lua;
+        HatBinding = ../../k8s/apps/health/hatbinding.lua;
+        Agent = ../../k8s/apps/health/agent.lua;
+        Memory = ../../k8s/apps/health/memory.lua;
+        Proposal = ../../k8s/apps/health/proposal.lua;
+        Umwelt = ../../k8s/apps/health/umwelt.lua;
       };
   serves = config.hatrack.k3s.enable && config.hatrack.k3s.role == "server";
 in
@@ -65,7 +65,7 @@ in
       }
     ];
 
-    warnings = (import ../lib/unowned.nix { inherit lib; }).ofArgoCd cfg.repository;
+    warnings = (import ../../lib/unowned.nix { inherit lib; }).ofArgoCd cfg.repository;
 
     services.k3s.manifests = lib.mkIf serves {
       argocd.content = {

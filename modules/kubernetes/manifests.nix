@@ -48,7 +48,7 @@ in
       # A switch restarts the unit when a manifest comes or goes.
       restartTriggers = declared;
       unitConfig.RequiresMountsFor = folder;
-      serviceConfig = import ../lib/hardening.nix // {
+      serviceConfig = import ../../lib/hardening.nix // {
         Type = "oneshot";
         RemainAfterExit = true;
         ExecStart = lib.getExe prune;

@@ -9,7 +9,7 @@ let
   inherit (lib) mkOption types;
   cfg = config.hatrack.adb;
 
-  secretPath = import ../lib/secret-path.nix { inherit lib; };
+  secretPath = import ../../lib/secret-path.nix { inherit lib; };
 in
 {
   _class = "nixos";
@@ -64,7 +64,7 @@ in
       description = "adb server";
       wantedBy = [ "multi-user.target" ];
       after = [ "network.target" ];
-      serviceConfig = import ../lib/hardening.nix // {
+      serviceConfig = import ../../lib/hardening.nix // {
         # The key must be adb's own, not one of ADB_VENDOR_KEYS: adb signs with those too, but asks phones to trust only the
         # public half of its own key. (AOSP, packages/modules/adb/client/auth.cpp)
         ExecStartPre = "${lib.getExe' pkgs.coreutils "ln"} --symbolic --force --no-dereference %d/adbkey /var/lib/adb/.android/adbkey";

@@ -25,11 +25,13 @@ let
     order: path: leave:
     map (file: manifest order (path + "/${file}")) (filesOf path leave);
 
-  policy = import ../lib/checked-policy.nix { inherit pkgs; } config.networking.hostName cfg.policy;
+  policy = import ../../lib/checked-policy.nix {
+    inherit pkgs;
+  } config.networking.hostName cfg.policy;
   hats = lib.fileset.toSource {
-    root = ../k8s/hats;
+    root = ../../k8s/hats;
     fileset = lib.fileset.unions (
-      map (file: ../k8s/hats + "/${file}") (filesOf ../k8s/hats [ "policy.yaml" ])
+      map (file: ../../k8s/hats + "/${file}") (filesOf ../../k8s/hats [ "policy.yaml" ])
     );
   };
   giveOnce = pkgs.writeShellApplication {
@@ -39,7 +41,7 @@ let
       pkgs.jq
       pkgs.kubectl
     ];
-    text = builtins.readFile ../packages/first-hats.sh;
+    text = builtins.readFile ./first-hats.sh;
   };
 in
 {
@@ -55,7 +57,7 @@ in
 
     policy = lib.mkOption {
       type = lib.types.path;
-      default = ../k8s/hats/policy.yaml;
+      default = ../../k8s/hats/policy.yaml;
       defaultText = lib.literalMD "`k8s/hats/policy.yaml` of hatrack";
       example = lib.literalExpression "./k8s/hats/policy.yaml";
       description = "Manifest of the HatPolicy, with the limits of the cluster and the identities of people.";
@@ -78,16 +80,16 @@ in
         ];
 
         services.k3s.manifests = lib.listToAttrs (
-          [ (manifest 1 ../k8s/namespace.yaml) ]
-          ++ folder 2 ../k8s/crds [ ]
-          ++ folder 4 ../k8s/policies [ ]
+          [ (manifest 1 ../../k8s/namespace.yaml) ]
+          ++ folder 2 ../../k8s/crds [ ]
+          ++ folder 4 ../../k8s/policies [ ]
           # A template that the operator fills in for each machine.
-          ++ folder 5 ../k8s/rbac [ "node.yaml" ]
+          ++ folder 5 ../../k8s/rbac [ "node.yaml" ]
           # workloads.nix adds the workload controller.
           ++ lib.optionals cfg.agents.enable (
-            folder 2 ../k8s/agents/crds [ ]
-            ++ folder 4 ../k8s/agents/policies [ ]
-            ++ folder 5 ../k8s/agents/rbac [ ]
+            folder 2 ../../k8s/agents/crds [ ]
+            ++ folder 4 ../../k8s/agents/policies [ ]
+            ++ folder 5 ../../k8s/agents/rbac [ ]
           )
         );
 
@@ -101,7 +103,7 @@ in
             HATS = hats;
           };
           unitConfig.StartLimitIntervalSec = 0;
-          serviceConfig = import ../lib/hardening.nix // {
+          serviceConfig = import ../../lib/hardening.nix // {
             Type = "oneshot";
             # A switch restarts an active unit if one of its files has changed.
             RemainAfterExit = true;

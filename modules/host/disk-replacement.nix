@@ -29,7 +29,7 @@ let
     ]
     ++ lib.optional config.hatrack.zfs.enable config.boot.zfs.package;
     runtimeEnv.LAYOUT = lib.concatLines (lib.mapAttrsToList lineOf disks);
-    text = builtins.readFile ../packages/disk.sh;
+    text = builtins.readFile ./disk.sh;
   };
 in
 {

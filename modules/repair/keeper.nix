@@ -16,7 +16,7 @@ let
     workspace
     ;
   cfg = config.hatrack.ops.keeper;
-  ops = import ../lib/ops.nix { inherit config lib; };
+  ops = import ../../lib/ops.nix { inherit config lib; };
   toml = pkgs.formats.toml { };
 
   publicFile = dirOf secrets.file + "/keeper.pub";
@@ -93,7 +93,7 @@ in
       };
 
       keyFile = mkOption {
-        type = types.nullOr (import ../lib/secret-path.nix { inherit lib; });
+        type = types.nullOr (import ../../lib/secret-path.nix { inherit lib; });
         default = null;
         description = ''
           File on the machine with the key, as `ssh-keygen -t ed25519` writes it. With `null` it is the secret `keeper-key` of

@@ -28,7 +28,7 @@ let
       pkgs.jq
       pkgs.kubectl
     ];
-    text = builtins.readFile ../packages/workloads.sh;
+    text = builtins.readFile ./workloads.sh;
   };
 in
 {
@@ -83,12 +83,12 @@ in
           after = [ "k3s.service" ];
           environment = {
             KUBECONFIG = "/etc/rancher/k3s/k3s.yaml";
-            MANIFESTS = "${../k8s/agents/workloads}";
+            MANIFESTS = "${../../k8s/agents/workloads}";
             IMAGE = pkgs.hatrack-operator-image;
             NODE = config.hatrack.host.name;
           };
           unitConfig.StartLimitIntervalSec = 0;
-          serviceConfig = import ../lib/hardening.nix // {
+          serviceConfig = import ../../lib/hardening.nix // {
             # A oneshot would hold up the boot and the switch until the image is imported.
             Type = "exec";
             # A switch restarts an active unit if the image has changed.

@@ -6,7 +6,7 @@ let
   inherit (config.hatrack) host;
   inherit (config) networking;
   cfg = config.hatrack.staticAddress;
-  ipAddress = import ../lib/ip-address.nix { inherit lib; };
+  ipAddress = import ../../lib/ip-address.nix { inherit lib; };
 
   macPattern = "[0-9a-fA-F]{2}([-:][0-9a-fA-F]{2}){5}";
   isMac = interface: interface != null && builtins.match macPattern interface != null;

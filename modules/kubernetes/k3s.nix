@@ -20,7 +20,7 @@ let
   isLiteralToken = flag: builtins.match "--(agent-)?token(=.*)?" flag != null;
   # An agent must not have the token of the servers, which gives the rights of an administrator.
   joinSecret = if serves then "k3s-token" else "k3s-agent-token";
-  secretPath = import ../lib/secret-path.nix { inherit lib; };
+  secretPath = import ../../lib/secret-path.nix { inherit lib; };
 
   # Programs on a server use its own API server, so that they do not depend on the founder.
   nearestAddress = if serves then host.address else founderAddress;
