@@ -19,7 +19,7 @@
     "packages/debian/build"
     "tests/aarch64/{package,run}"
     "tests/addresses"
-    "tests/control-plane/download"
+    "tests/support/control-plane/download"
     "tests/dependencies"
     "tests/install"
     "tests/machine/zfs/cc"

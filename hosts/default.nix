@@ -1,5 +1,5 @@
 # An example cluster of four hosts. The folder of a host has its own settings. Its hardware report comes from a virtual machine with
-# the same disks (docs/nix-options.md).
+# the same disks (docs/dev/nixos-assumptions.md).
 inputs: {
   modules = [ ./cluster.nix ];
 

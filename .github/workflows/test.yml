@@ -47,7 +47,7 @@ jobs:
       - uses: cachix/install-nix-action@v31
       - uses: actions/setup-go@v6
         with:
-          go-version-file: tests/control-plane/go.mod
+          go-version-file: tests/support/control-plane/go.mod
       - run: rustup default 1.95
       - run: sudo apt-get update && sudo apt-get install --yes debian-archive-keyring
       - name: Put the inputs of flake.lock into folders

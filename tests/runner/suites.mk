@@ -23,9 +23,9 @@ UNIT = decisions discovery gatekeeper golden machines manifests nvidia ops rules
 SERVERS = $(filter-out $(UNIT),$(shell cargo metadata --no-deps --format-version 1 | \
 	jq --raw-output '.packages[].targets[] | select(.test and .kind == ["test"]) | .name'))
 
-# Kubernetes is downloaded where that is possible; `make test KUBEBUILDER_ASSETS=` builds the version of tests/control-plane instead.
+# Kubernetes is downloaded where that is possible; `make test KUBEBUILDER_ASSETS=` builds the version of tests/support/control-plane instead.
 ifeq ($(origin KUBEBUILDER_ASSETS),undefined)
-servers pods restore machines aarch64 boot ignored: export KUBEBUILDER_ASSETS = $(shell tests/control-plane/download)
+servers pods restore machines aarch64 boot ignored: export KUBEBUILDER_ASSETS = $(shell tests/support/control-plane/download)
 endif
 
 check: $(CHECK)

@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 use hatrack_ops::key::PrivateKey;
 use hatrack_ops::protocol::{Call, Progress, Query};
 use hatrack_ops::token::{Claims, Kind};
-use hatrack_site::{Desk, NatsServer, Shell, Site};
+use hatrack_repair_harness::{Desk, NatsServer, Shell, Site};
 use hatrack_transport::socket;
 use serde_json::json;
 

@@ -102,7 +102,7 @@ fn next_node_removes_stale_cgroups(former: &Path) {
     let stale = former.with_file_name("hatrack-node-99999999");
     fs::create_dir(&stale).unwrap();
     let mut command = Command::new("sh");
-    command.arg(format!("{REPOSITORY}/tests/testbed/src/cluster/node.sh")).args(["run", "brief"]);
+    command.arg(format!("{REPOSITORY}/tests/support/testbed/src/cluster/node.sh")).args(["run", "brief"]);
     command.arg(Downloads::find().unwrap().busybox()).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
     let mut keeper = command.spawn().unwrap();
     assert!(keeper.wait().unwrap().success());
@@ -149,7 +149,7 @@ fn unfit_machine_gives_its_reason() {
         return;
     }
     let check = |wrapper: &str| {
-        shell(&format!("cd '{REPOSITORY}/tests/testbed/src/cluster' && {wrapper} sh -s check <node.sh"))
+        shell(&format!("cd '{REPOSITORY}/tests/support/testbed/src/cluster' && {wrapper} sh -s check <node.sh"))
     };
     assert_eq!(check(""), "");
     assert_eq!(check("setpriv --reuid 65534"), "a kubelet needs root\n");

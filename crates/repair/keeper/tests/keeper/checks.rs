@@ -42,7 +42,8 @@ async fn files_are_read_as_the_flake_renders_and_as_people_save_them() {
     }
     let site = site("control-1").await;
     for (text, file) in [("repair/ops", "a"), ("repair/keeper", "policy"), ("repair-connected/ops", "b")] {
-        let json = std::fs::read(format!("{}/../../../tests/nix/texts/{text}.json", env!("CARGO_MANIFEST_DIR"))).unwrap();
+        let json =
+            std::fs::read(format!("{}/../../../tests/nix/texts/{text}.json", env!("CARGO_MANIFEST_DIR"))).unwrap();
         std::fs::write(site.path(file), serde_json::from_slice::<toml::Table>(&json).unwrap().to_string()).unwrap();
     }
     site.ok("hatrack-keeper check policy --config a policy; hatrack-keeper check policy --config b").await;

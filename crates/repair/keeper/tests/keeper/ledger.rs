@@ -2,7 +2,7 @@
 
 use hatrack_fixtures::faketime::shifted;
 use hatrack_fixtures::is_root;
-use hatrack_site::{Site, playbook};
+use hatrack_repair_harness::{Site, playbook};
 use hatrack_testbed::Program;
 
 use crate::site;

@@ -15,7 +15,7 @@ mod released;
 mod requests;
 mod usb;
 
-use hatrack_site::Site;
+use hatrack_repair_harness::Site;
 use hatrack_testbed::program;
 
 /// A rule that signs every `restart`.

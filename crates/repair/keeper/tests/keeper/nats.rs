@@ -9,7 +9,7 @@ use hatrack_fixtures::faketime::shifted;
 use hatrack_fixtures::is_root;
 use hatrack_ops::protocol::{Call, Query};
 use hatrack_ops::token::{Claims, Kind};
-use hatrack_site::{NatsServer, Site, until};
+use hatrack_repair_harness::{NatsServer, Site, until};
 use hatrack_testbed::soon;
 use hatrack_transport::socket;
 use serde_json::json;

@@ -1,7 +1,7 @@
 //! A NATS server with TLS and credentials, whose users have the permissions that the manual lists.
 
 use hatrack_fixtures::is_root;
-use hatrack_site::{Account, NatsServer, Site, until};
+use hatrack_repair_harness::{Account, NatsServer, Site, until};
 
 use crate::ledger::has_journal;
 use crate::nats::pair;

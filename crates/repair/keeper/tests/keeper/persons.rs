@@ -4,7 +4,7 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use hatrack_fixtures::is_root;
 use hatrack_ops::ssh_wire::string;
-use hatrack_site::{Desk, playbook};
+use hatrack_repair_harness::{Desk, playbook};
 
 use crate::site;
 

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use hatrack_fixtures::is_root;
-use hatrack_site::{Shell, playbook};
+use hatrack_repair_harness::{Shell, playbook};
 use hatrack_testbed::{Program, cached};
 
 use crate::site;

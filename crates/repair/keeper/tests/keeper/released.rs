@@ -2,7 +2,7 @@
 
 use hatrack_fixtures::is_root;
 use hatrack_fixtures::released::{self, Release, facts, must_have};
-use hatrack_site::Site;
+use hatrack_repair_harness::Site;
 use serde_json::Value;
 
 use crate::ledger::has_journal;

@@ -1,7 +1,7 @@
 //! `hatrack op stop`, a power cut and a reboot.
 
 use hatrack_machine::Payload;
-use hatrack_site::playbook;
+use hatrack_repair_harness::playbook;
 
 use super::{order, says, server, until};
 use crate::can_run;

@@ -9,7 +9,7 @@ use tokio::process::Command;
 
 use crate::{Lan, Run};
 
-const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
+const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../..");
 
 /// Programs run in its folder, which is also their home. They know no cluster unless it has a file `kubeconfig`.
 pub struct Desk {

@@ -37,7 +37,7 @@ fn build(name: &str) -> Result<()> {
     }
     let output = cargo
         .args(["test", "--quiet", "--workspace", "--no-run", "--test", test])
-        .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."))
+        .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../.."))
         .output()
         .map_err(|source| Error::Start { program: "cargo".to_owned(), source })?;
     if output.status.success() {

@@ -15,4 +15,4 @@ pub use nats::NatsServer;
 pub use shell::{Output, Shell, playbook, until};
 pub use site::Site;
 
-const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
+const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../..");

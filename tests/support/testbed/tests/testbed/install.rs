@@ -10,7 +10,7 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 use kube::Api;
 use kube::api::PostParams;
 
-const MANIFESTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../k8s");
+const MANIFESTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../k8s");
 
 #[tokio::test]
 async fn the_repositorys_manifests_are_applied_twice_and_change_once() {

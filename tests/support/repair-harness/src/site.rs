@@ -25,7 +25,7 @@ pub struct Site {
 impl Site {
     /// A machine on which none of hatrack's services runs yet. `programs` are `hatrack` and `hatrack-keeper`.
     pub async fn new(name: &str, programs: [&Path; 2]) -> Self {
-        let folder = tempfile::Builder::new().prefix("hatrack-site").tempdir().unwrap();
+        let folder = tempfile::Builder::new().prefix("hatrack-host").tempdir().unwrap();
         let shell = Shell::new(folder.path()).with("HATRACK_OPS_CONFIG", folder.path().join("ops.toml"));
         let shell = shell.with("MACHINE_LOCK", folder.path().join("lock"));
         let site = Self { manager: Manager::start().await, shell, folder };
@@ -66,7 +66,7 @@ impl Site {
         ));
         site.policy("");
         for name in ["restart", "risky"] {
-            site.operation(name, "usb-cycle", "tests/site/src/operation.sh", &format!("SITE={at}"));
+            site.operation(name, "usb-cycle", "tests/support/repair-harness/src/operation.sh", &format!("SITE={at}"));
         }
         site
     }

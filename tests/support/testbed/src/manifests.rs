@@ -166,7 +166,7 @@ mod tests {
 
     #[test]
     fn the_repositorys_manifests_load() {
-        let objects = load(Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../k8s"))).unwrap();
+        let objects = load(Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../k8s"))).unwrap();
         assert!(objects.iter().any(|object| object.metadata.name.as_deref() == Some("clusternodes.society.zeta.io")));
     }
 }

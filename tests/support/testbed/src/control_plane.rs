@@ -57,7 +57,7 @@ impl ControlPlane {
         static INSTALLED: OnceCell<()> = OnceCell::const_new();
         let plane = Self::shared().await?;
         let install = async || {
-            let manifests = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../k8s");
+            let manifests = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../k8s");
             plane.install(&manifests).await?;
             plane.install(&manifests.join("agents")).await
         };

@@ -1,5 +1,5 @@
-//! Where the programs of Kubernetes come from: `KUBEBUILDER_ASSETS` first, then a build of `tests/control-plane` or
-//! `tests/kubectl` that is made once and cached, and for etcd the `PATH`.
+//! Where the programs of Kubernetes come from: `KUBEBUILDER_ASSETS` first, then a build of `tests/support/control-plane` or
+//! `tests/support/kubectl` that is made once and cached, and for etcd the `PATH`.
 
 use std::fs;
 use std::io::Write as _;

@@ -7,7 +7,7 @@ use super::namespaces::COVERED;
 use super::output::output;
 use crate::error::{Error, Result};
 
-const SETUP: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../pods/setup");
+const SETUP: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../pods/setup");
 
 /// The folder of `tests/pods/setup`, whose first lines list its contents.
 #[derive(Debug, Clone)]
