@@ -23,11 +23,10 @@
     "tests/dependencies"
     "tests/install"
     "tests/machine/zfs/cc"
-    "tests/nix/{clone,digest,examples,expect,format,init,install,new,repositories,repository,run,scripts,staleness,tpm,verify,write-texts}"
+    "tests/nix/{clone,digest,examples,format,init,install,new,repositories,repository,run,scripts,staleness,tpm,verify,write-texts}"
     "tests/nix/installation/*"
     "tests/promises"
     "tests/runner/{run,step,summary,test}"
     "tests/setup"
-    "tests/skip"
   ];
 }
