@@ -1,12 +1,10 @@
 //! Reports errors: the message, its causes and a hint.
 
-pub mod command;
-
 use std::error::Error;
 
+pub use hatrack_service::error::CommandError;
 use hatrack_service::untrusted::{clean_lines, clean_to};
 
-pub use self::command::CommandError;
 use crate::clock;
 use crate::cluster::{NotFound, folder, kubernetes};
 use crate::exit::Exit;
@@ -49,7 +47,7 @@ pub fn text(error: &anyhow::Error) -> String {
 
 fn hint(error: &(dyn Error + 'static)) -> Option<String> {
     if let Some(error) = error.downcast_ref::<CommandError>() {
-        error.hint.clone()
+        error.hint().map(str::to_owned)
     } else if let Some(error) = error.downcast_ref::<NotLive>() {
         error.hint.clone()
     } else if error.is::<NotKept>() {
@@ -74,11 +72,7 @@ fn exit(error: &anyhow::Error) -> Exit {
         || error.is::<RegistrationError>()
         || error.downcast_ref().is_some_and(folder::Error::is_refusal)
         || error.downcast_ref().is_some_and(kubernetes::Error::is_refusal);
-    match error.downcast_ref::<CommandError>() {
-        Some(error) => error.exit,
-        None if is_refused => Exit::No,
-        None => Exit::Error,
-    }
+    if error.downcast_ref().map_or(is_refused, CommandError::is_refusal) { Exit::No } else { Exit::Error }
 }
 
 #[cfg(test)]

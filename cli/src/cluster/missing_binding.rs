@@ -7,7 +7,7 @@ use kube::ResourceExt;
 
 use super::kind::Kind;
 use super::{Cluster, NotFound};
-use crate::errors::command::CommandError;
+use crate::errors::CommandError;
 use crate::hints::cluster_option;
 use crate::view::{bindings, wearer};
 

@@ -9,6 +9,7 @@ use anyhow::{Context as _, Result};
 use hatrack_api::cluster_node::{Class, Device, HealthState, WornState, attribute, condition, ready};
 use hatrack_api::{ClusterNode, SYSTEM_NAMESPACE};
 use hatrack_client::{Decoded, Flaw, kubeconfig};
+use hatrack_service::error::{WithHint as _, refusal};
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{Node, Pod};
@@ -20,7 +21,6 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
-use crate::hint::{WithHint as _, refusal};
 use crate::process::within;
 use crate::terminal::say;
 

@@ -7,10 +7,10 @@ use std::process::Stdio;
 
 use anyhow::{Context as _, Result, anyhow};
 use hatrack_api::cluster_node::Class;
+use hatrack_service::error::{WithHint as _, refusal};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use crate::hint::{WithHint as _, refusal};
 use crate::process::{Failed, command, nix, output};
 
 /// Leaves out the hosts that are not hatrack's.

@@ -2,7 +2,6 @@
 
 mod cluster;
 mod flake;
-mod hint;
 mod netboot;
 mod power;
 mod process;
@@ -12,6 +11,7 @@ mod update;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
+use hatrack_service::program;
 
 use crate::flake::Flake;
 
@@ -47,8 +47,5 @@ async fn main() -> ExitCode {
             Command::Power(options) => Box::pin(power::run(&flake, &options)).await,
         }
     };
-    done.await.unwrap_or_else(|error| {
-        terminal::show_error(&error);
-        ExitCode::from(2)
-    })
+    program::exit_code(done.await, |_| None)
 }

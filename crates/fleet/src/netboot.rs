@@ -17,6 +17,7 @@ use std::pin::pin;
 use std::process::ExitCode;
 
 use anyhow::Result;
+use hatrack_service::error::{WithHint as _, reason, refusal};
 
 use self::audience::Audience;
 use self::batch::Batch;
@@ -25,7 +26,6 @@ use self::interface::Interface;
 use self::shelf::Shelf;
 use crate::cluster::{ACCESS_HINT, Cluster, Members};
 use crate::flake::{Flake, Host};
-use crate::hint::{WithHint as _, reason, refusal};
 use crate::power::{self, Request};
 use crate::terminal::{Keyboard, count, list, say};
 

@@ -12,6 +12,8 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use futures::{StreamExt as _, stream};
+use hatrack_service::error::{WithHint as _, refusal};
+use hatrack_service::program::show_error;
 use jiff::SignedDuration;
 
 use self::interrupt::Interrupt;
@@ -21,8 +23,7 @@ pub use self::request::Request;
 use self::request::Switch;
 use crate::cluster::Cluster;
 use crate::flake::{Flake, Host, Power};
-use crate::hint::{WithHint as _, refusal};
-use crate::terminal::{say, show_error};
+use crate::terminal::say;
 
 const AT_ONCE: usize = 8;
 

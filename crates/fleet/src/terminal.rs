@@ -10,8 +10,6 @@ use hatrack_service::untrusted::clean;
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
 use tokio::sync::mpsc;
 
-use crate::hint::{hint_of, reason};
-
 fn plain(text: impl Display) -> String {
     clean(&text.to_string()).trim_end().to_owned()
 }
@@ -19,13 +17,6 @@ fn plain(text: impl Display) -> String {
 /// Prints one line. A closed pipe must not end a run half-way.
 pub fn say(line: impl Display) {
     _ = writeln!(io::stdout(), "{}", plain(line));
-}
-
-pub fn show_error(error: &anyhow::Error) {
-    let hint = hint_of(error).map(|hint| format!("\nhint: {hint}")).unwrap_or_default();
-    for line in format!("error: {}{hint}", reason(error)).lines() {
-        _ = writeln!(io::stderr(), "{}", plain(line));
-    }
 }
 
 /// Prints a name and a text on each line, in two columns.

@@ -22,6 +22,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use hatrack_service::error::{WithHint as _, reason, refusal};
 use jiff::SignedDuration;
 use tokio::signal::ctrl_c;
 use tokio::sync::watch;
@@ -32,7 +33,6 @@ use self::remote::Remote;
 use self::rollout::{Rollout, Site as _, Timing};
 use crate::cluster::{ACCESS_HINT, Cluster, Cordon};
 use crate::flake::Flake;
-use crate::hint::{WithHint as _, reason, refusal};
 use crate::process::{nix, output};
 use crate::terminal::{Keyboard, Progress, count, say};
 

@@ -1,10 +1,11 @@
-//! Shared by agent, operator and command line. This crate does not depend on Kubernetes.
+//! Shared by the programs. This crate does not depend on Kubernetes.
 
 pub mod backoff;
 pub mod clock;
 pub mod config;
 mod deprecated;
 pub mod endpoints;
+pub mod error;
 pub mod file;
 pub mod log;
 pub mod lookalike;

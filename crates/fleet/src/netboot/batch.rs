@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use futures::{StreamExt as _, stream};
+use hatrack_service::error::reason;
 use tempfile::NamedTempFile;
 
 use super::guards::Candidate;
-use crate::hint::reason;
 use crate::process::{command, output, ssh, within};
 use crate::terminal::{Progress, say};
 

@@ -8,6 +8,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
+use hatrack_service::error::refusal;
 use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
 use tokio::process::{Child, ChildStderr, Command};
@@ -15,7 +16,6 @@ use tokio::process::{Child, ChildStderr, Command};
 use super::audience::{Audience, is_mac};
 use super::interface::Interface;
 use super::stages::Stage;
-use crate::hint::refusal;
 use crate::process::within;
 
 /// Ends dnsmasq when its standard input closes. A user cannot signal root's process, and this program may be killed.

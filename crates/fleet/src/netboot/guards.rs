@@ -3,12 +3,12 @@
 use std::net::IpAddr;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use hatrack_service::error::refusal;
 
 use super::report::Report;
 use super::shelf::Reports;
 use crate::cluster::Members;
 use crate::flake::Host;
-use crate::hint::refusal;
 
 /// A machine that waits in the installer, and the host that it is to become.
 pub struct Candidate<'a> {

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use bytes::Bytes;
+use hatrack_service::error::{WithHint as _, reason};
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::{Body as _, Incoming};
@@ -22,7 +23,6 @@ use tokio::time::{sleep, timeout};
 
 use super::audience::Audience;
 use super::report::Report;
-use crate::hint::{WithHint as _, reason};
 
 /// It is fixed, so that waiting installers find the next run.
 pub const PORT: u16 = 8469;

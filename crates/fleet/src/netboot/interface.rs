@@ -4,8 +4,7 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
-
-use crate::hint::refusal;
+use hatrack_service::error::refusal;
 
 const HINT: &str = "netboot needs a Linux computer on the same cable as the machines";
 

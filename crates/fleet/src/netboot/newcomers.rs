@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::path::Path;
 
 use anyhow::Result;
+use hatrack_service::program::show_error;
 
 use super::describe;
 use super::guards::owners;
@@ -12,7 +13,7 @@ use super::report::Report;
 use super::shelf::Shelf;
 use crate::cluster::Members;
 use crate::flake::Host;
-use crate::terminal::{Keyboard, say, show_error};
+use crate::terminal::{Keyboard, say};
 
 const KEYS: &str =
     "Type `a` to write a host for each new machine, `a ADDRESS [NAME]` for one, or `q` to end; then Enter.";

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
+use hatrack_service::error::refusal;
 use tokio::time::{Instant, sleep_until};
 
 use super::audience::Audience;
@@ -15,7 +16,6 @@ use super::http::{PORT, Server, Visit};
 use super::interface::Interface;
 use super::report::Report;
 use super::stages::{Stage, Stages};
-use crate::hint::refusal;
 use crate::terminal::say;
 
 const MAX_MACHINES: usize = 256;

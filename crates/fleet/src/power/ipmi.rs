@@ -4,9 +4,9 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use anyhow::anyhow;
+use hatrack_service::error::{reason, refusal};
 
 use super::bmc::{Bmc, Fault, Reset, Seen, State, host_and_port};
-use crate::hint::{reason, refusal};
 use crate::process::{Failed, command, output, within};
 
 /// AES with SHA-256, then with SHA-1, as ipmitool prefers them. Its own choice relies on a list, which some BMCs get wrong. Others

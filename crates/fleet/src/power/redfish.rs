@@ -15,6 +15,7 @@ mod tests;
 use std::time::Duration;
 
 use anyhow::Result;
+use hatrack_service::error::reason;
 
 pub use self::https::Https;
 use self::message::Transport;
@@ -23,7 +24,6 @@ use self::system::System;
 use super::bmc::persist;
 use super::interrupt::Interrupt;
 use super::request::{Request, Switch};
-use crate::hint::reason;
 use crate::process::within;
 
 /// Besides the waits, for all requests to a BMC that answers slowly.

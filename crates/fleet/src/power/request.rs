@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
+use hatrack_service::error::{WithHint as _, reason, refusal};
 use tokio::time::{Instant, sleep};
 
 use super::bmc::{Bmc, Fault, PAUSE, Reset, Seen, State, persist};
-use crate::hint::{WithHint as _, reason, refusal};
 
 /// How long a restart has to show itself. A warm reset never does, unless the BMC tells the time of the last reset.
 const SIGN_OF_RESTART: Duration = Duration::from_secs(20);

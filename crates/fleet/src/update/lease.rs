@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use hatrack_api::SYSTEM_NAMESPACE;
 use hatrack_client::Decoded;
+use hatrack_service::error::refusal;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
@@ -14,7 +15,6 @@ use kube::api::PostParams;
 use tokio::sync::Mutex;
 
 use crate::cluster::{REQUEST_TIME, readable};
-use crate::hint::refusal;
 use crate::process::within;
 
 /// The Leases of machines are in the same namespace. Their names have no dot.

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use futures::{StreamExt as _, stream};
+use hatrack_service::error::reason;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
@@ -15,7 +16,6 @@ use super::machine::Machine;
 use super::plan::{Change, How, Plan};
 use super::storage::Storage;
 use crate::cluster::{Member, Members};
-use crate::hint::reason;
 use crate::process::{Failed, was_refused};
 
 /// The exit status of `hatrack-trial` while an operation holds the lock of the machine.

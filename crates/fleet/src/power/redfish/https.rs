@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow};
+use hatrack_service::error::{reason, refusal};
 use http::header::{ACCEPT, CONTENT_TYPE};
 use reqwest::{Client, Url, redirect, retry};
 
 use super::message::{Call, Reply, Transport};
 use super::pinned::Pinned;
-use crate::hint::{reason, refusal};
 use crate::power::bmc::{Fault, host_and_port};
 
 const MAX_ANSWER: usize = 1 << 20;

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use anyhow::anyhow;
+use hatrack_service::error::refusal;
 
 use super::message::Transport;
 use super::service::Service;
-use crate::hint::refusal;
 use crate::power::bmc::Fault;
 
 /// Also the limit of pages.

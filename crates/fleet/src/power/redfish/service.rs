@@ -5,12 +5,12 @@ use std::cell::{Cell, OnceCell, RefCell};
 use anyhow::{Result, anyhow};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use hatrack_service::error::refusal;
 use http::header::{AUTHORIZATION, LOCATION};
 use http::{HeaderName, HeaderValue, Method, StatusCode};
 use serde_json::json;
 
 use super::message::{Call, Reply, Transport};
-use crate::hint::refusal;
 use crate::power::bmc::Fault;
 
 const TOKEN: HeaderName = HeaderName::from_static("x-auth-token");

@@ -3,12 +3,12 @@
 use std::cell::RefCell;
 use std::time::Duration;
 
+use hatrack_service::error::{hint_of, reason};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::mock::{Mock, PASSWORD, RESET, SESSIONS, SYSTEM, SYSTEMS, Trouble, UUID, Vendor};
 use super::{Job, Service};
-use crate::hint::{hint_of, reason};
 use crate::power::interrupt::Interrupt;
 use crate::power::{Request, TIMEOUT};
 
