@@ -8,8 +8,7 @@ use base64::prelude::{BASE64_STANDARD, BASE64_STANDARD_NO_PAD};
 use ring::digest::{SHA256, digest};
 use ring::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
 use serde::{Deserialize, Serialize};
-
-use crate::ssh_wire::{self, Reader};
+use ssh_key::public::{Ed25519PublicKey, KeyData};
 
 const ALGORITHM: &str = "ssh-ed25519";
 
@@ -37,14 +36,17 @@ pub struct PublicKey([u8; 32]);
 impl PublicKey {
     /// Reads the binary form (RFC 8709). `None` for keys of other types.
     pub fn from_blob(blob: &[u8]) -> Option<Self> {
-        let mut reader = Reader(blob);
-        let (algorithm, key) = (reader.string()?, reader.string()?.try_into().ok()?);
-        (algorithm == ALGORITHM.as_bytes() && reader.0.is_empty()).then_some(Self(key))
+        Self::of(ssh_key::PublicKey::from_bytes(blob).ok()?.key_data())
+    }
+
+    fn of(key: &KeyData) -> Option<Self> {
+        key.ed25519().map(|key| Self(key.0))
     }
 
     /// The binary form.
     pub fn blob(&self) -> Vec<u8> {
-        [ssh_wire::string(ALGORITHM.as_bytes()), ssh_wire::string(&self.0)].concat()
+        // Only a key of more than 4 GiB cannot be encoded.
+        ssh_key::PublicKey::from(Ed25519PublicKey(self.0)).to_bytes().unwrap_or_default()
     }
 
     /// The fingerprint, as `ssh-keygen -l` prints it.
@@ -88,7 +90,7 @@ impl From<PublicKey> for String {
     }
 }
 
-/// A private key. As text it is a file of OpenSSH without a passphrase (`PROTOCOL.key` in its source).
+/// A private key. As text it is a file of OpenSSH without a passphrase.
 #[derive(Debug)]
 pub struct PrivateKey {
     pair: Ed25519KeyPair,
@@ -112,31 +114,18 @@ impl PrivateKey {
     pub fn sign(&self, message: &[u8]) -> Vec<u8> {
         self.pair.sign(message).as_ref().to_vec()
     }
-
-    /// Reads the name of the cipher and the public half, which are never encrypted.
-    fn read_head<'a>(file: &mut Reader<'a>) -> Option<(&'a [u8], PublicKey)> {
-        let (cipher, _derivation, _options, _count) = (file.string()?, file.string()?, file.string()?, file.number()?);
-        Some((cipher, PublicKey::from_blob(file.string()?)?))
-    }
-
-    /// Reads what follows the public half.
-    fn read(mut file: Reader<'_>, public: PublicKey) -> Option<Self> {
-        let mut secret = Reader(file.string()?);
-        let (_checks, _algorithm, _public) = ((secret.number()?, secret.number()?), secret.string()?, secret.string()?);
-        Self::from_seed(secret.string()?.get(..32)?).filter(|key| key.public == public)
-    }
 }
 
 impl FromStr for PrivateKey {
     type Err = KeyError;
 
     fn from_str(text: &str) -> Result<Self, KeyError> {
+        // `from_openssh` refuses a key that was indented or wrapped again when it was pasted.
         let body: String = text.lines().map(str::trim).filter(|line| !line.starts_with("-----")).collect();
         let bytes = BASE64_STANDARD.decode(body).map_err(|_| KeyError::Private)?;
-        let mut file = Reader(bytes.strip_prefix(b"openssh-key-v1\0").ok_or(KeyError::Private)?);
-        match Self::read_head(&mut file).ok_or(KeyError::Private)? {
-            (b"none", public) => Self::read(file, public).ok_or(KeyError::Private),
-            _ => Err(KeyError::Encrypted),
-        }
+        let file = ssh_key::PrivateKey::from_bytes(&bytes).map_err(|_| KeyError::Private)?;
+        let public = PublicKey::of(file.public_key().key_data()).ok_or(KeyError::Private)?;
+        let pair = file.key_data().ed25519().ok_or(KeyError::Encrypted)?;
+        Self::from_seed(pair.private.as_ref()).filter(|key| key.public == public).ok_or(KeyError::Private)
     }
 }

@@ -1,4 +1,4 @@
-//! The numbers and strings of ssh's keys and of its agent (RFC 4251, section 5).
+//! The numbers and strings of ssh-agent's protocol (RFC 4251, section 5).
 
 /// Reads from the start of some bytes. Each method returns `None` if they end too early.
 #[derive(Debug)]

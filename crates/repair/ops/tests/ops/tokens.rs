@@ -112,6 +112,20 @@ fn keys_of_other_types_are_refused() {
 }
 
 #[test]
+fn pasted_keys_are_read() {
+    if !hatrack_fixtures::has(&["ssh-keygen"]) {
+        return;
+    }
+    let files = bash(r"ssh-keygen -q -t ed25519 -N '' -C $'caf\xe9' -f key; cut -d ' ' -f 1,2 key.pub; cat key");
+    let files = String::from_utf8(files).unwrap();
+    let (public, private) = files.split_once('\n').unwrap();
+    let public: PublicKey = format!("  {}\tada\r\n", public.replace(' ', "\t")).parse().unwrap();
+    for text in [private.to_owned(), private.replace('\n', "\r\n    "), private.replace("AAAA", "AA\nAA")] {
+        assert_eq!(text.parse::<PrivateKey>().unwrap().public(), public, "{text}");
+    }
+}
+
+#[test]
 fn texts_that_could_be_more_than_text_are_refused() {
     for argument in [
         "",
