@@ -40,6 +40,7 @@ let
           ../docs/enrollment.md
           ../docs/personas.md
           ../docs/pictures.md
+          ../docs/top.svg
           ../docs/transitions.md
         ]
       ))

@@ -2,6 +2,8 @@
 
 #![expect(clippy::needless_pass_by_value, reason = "callers pass the result of `json!`")]
 
+mod readme;
+
 use hatrack_api::{Agent, ClusterNode, HatBinding, HatSwap, Pheromone, Proposal};
 use k8s_openapi::jiff::tz::TimeZone;
 use proptest::prelude::*;
