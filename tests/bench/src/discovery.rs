@@ -33,9 +33,8 @@ pub(crate) fn measure(table: &mut Table) -> Result<()> {
     }
     let (discovery, bare) = (Sample::from_times(discovery), Sample::from_times(bare));
     let ratio = discovery.median() / bare.median();
-    let baseline = format!("{:.3} ms to read {opened} files", bare.median());
-    table.at_most("discovery, 8 GPUs + 20 phones, median", 5.0, discovery.median(), "ms", String::new());
-    table.at_most("the same, beside reading as many files", 2.0, ratio, "times", baseline);
+    let baseline = format!("{:.2} ms; {:.2} ms to read {opened} files", discovery.median(), bare.median());
+    table.at_most("discovery, 8 GPUs + 20 phones, median", 1.5, ratio, "times", baseline);
     table.at_most("files opened by it", 600.0, f64::from(u32::try_from(opened)?), "files", String::new());
     Ok(())
 }

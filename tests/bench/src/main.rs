@@ -4,6 +4,7 @@
 
 mod agent;
 mod answers;
+mod connection;
 mod discovery;
 mod fleet;
 mod folder;
@@ -28,15 +29,20 @@ mod update;
 mod workload;
 mod writes;
 
-use std::io::{self, Write};
 use std::process::ExitCode;
+use std::time::{Duration, Instant};
 
-use anyhow::Result;
+use anyhow::{Result, anyhow};
 use clap::{Parser, ValueEnum};
+use hatrack_service::program::show_error;
 use hatrack_testbed::{ControlPlane, Options, PrivateControlPlane};
+use tokio::time::timeout;
 
 use crate::agent::Cluster;
 use crate::table::Table;
+
+/// The longest time of one topic.
+const LIMIT: Duration = Duration::from_mins(30);
 
 /// Measures what hatrack costs on this machine
 ///
@@ -48,7 +54,7 @@ struct Arguments {
     topics: Vec<Topic>,
 }
 
-#[derive(Clone, Copy, ValueEnum)]
+#[derive(Debug, Clone, Copy, ValueEnum)]
 enum Topic {
     /// Decisions in memory
     Placement,
@@ -58,6 +64,8 @@ enum Topic {
     Discovery,
     /// Size of the agent
     Binary,
+    /// The first requests of a command, beside kube's own connection
+    Connection,
     /// From the start of the agent to its devices in the cluster
     Start,
     /// From a uevent to the change in the cluster; needs root
@@ -87,17 +95,19 @@ enum Topic {
 #[tokio::main]
 async fn main() -> ExitCode {
     let Arguments { topics } = Arguments::parse();
-    let mut table = Table::default();
-    let measured = async {
-        for topic in if topics.is_empty() { Topic::value_variants() } else { &topics } {
-            Box::pin(measure(&mut table, *topic)).await?;
+    let mut status = ExitCode::SUCCESS;
+    for topic in if topics.is_empty() { Topic::value_variants() } else { &topics } {
+        let (mut table, began) = (Table::default(), Instant::now());
+        let measured = timeout(LIMIT, Box::pin(measure(&mut table, *topic))).await;
+        let measured = measured.unwrap_or_else(|_| Err(anyhow!("it has not ended within {LIMIT:?}")));
+        let name = format!("{topic:?}").to_lowercase();
+        // What was measured before a failure is printed too, and the other topics still run.
+        if let Err(error) = table.print(&format!("{name}, in {} s", began.elapsed().as_secs())).and(measured) {
+            show_error(&error.context(format!("failed to measure `{name}`")));
+            status = ExitCode::FAILURE;
         }
-        anyhow::Ok(())
-    };
-    // What was measured before a failure is printed too.
-    let Err(error) = measured.await.and(table.print()) else { return ExitCode::SUCCESS };
-    _ = writeln!(io::stderr(), "error: {error:#}");
-    ExitCode::FAILURE
+    }
+    status
 }
 
 async fn measure(table: &mut Table, topic: Topic) -> Result<()> {
@@ -106,6 +116,7 @@ async fn measure(table: &mut Table, topic: Topic) -> Result<()> {
         Topic::Folder => folder::measure(table),
         Topic::Discovery => discovery::measure(table),
         Topic::Binary => footprint::measure_binary(table, &process::program("HATRACK_AGENT")?),
+        Topic::Connection => connection::measure(table, &*plane().await?).await,
         Topic::Start => with_agent(table, registration::measure_start).await,
         Topic::Event => with_agent(table, registration::measure_event).await,
         Topic::Rest => with_agent(table, footprint::measure_rest).await,

@@ -33,8 +33,10 @@ pub(crate) async fn measure(table: &mut Table, plane: &ControlPlane) -> Result<(
     let began = Instant::now();
     let operator = Operator::start(plane, FOR_EVER)?;
     operator.knows_everything().await?;
-    let beside = format!("{bare:.3} s to list them and {BINDINGS} bindings unparsed; elsewhere: nfd-master 54 s");
-    table.at_most("start -> 1,000 machines known", 1.0, began.elapsed().as_secs_f64(), "s", beside);
+    let known = began.elapsed().as_secs_f64();
+    let beside =
+        format!("{known:.3} s; {bare:.3} s to list them and {BINDINGS} bindings unparsed; elsewhere: nfd-master 54 s");
+    table.at_most("start -> 1,000 machines known", 1.1, known / bare, "times", beside);
     table.at_most("memory at 1,000 machines (RSS)", 100.0, operator.resident_megabytes()?, "MB", String::new());
     Ok(())
 }

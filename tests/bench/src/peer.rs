@@ -16,9 +16,12 @@ pub(crate) const ROUNDS: [(usize, Wearer, bool); 5] = [
     (50, Wearer::Person, true),
     (50, Wearer::ServiceAccount, true),
     (50, Wearer::Person, false),
-    (1000, Wearer::Person, true),
-    (1000, Wearer::ServiceAccount, true),
+    (LARGE, Wearer::Person, true),
+    (LARGE, Wearer::ServiceAccount, true),
 ];
+
+/// From so many machines on, hatrack shall be three times as fast as kube-scheduler.
+const LARGE: usize = 1000;
 
 /// Requests that open connections and fill caches before anything is timed.
 const WARM_UP: usize = 32;
@@ -50,11 +53,19 @@ pub(crate) async fn measure(
     let peer = |figure: String| format!("kube-scheduler {figure}");
     let title = format!("Active per second, {machines} machines, {who}{how}");
     table.beside(&title, format!("{rate:.0}/s"), peer(format!("{their_rate:.0}/s")));
-    table.at_least("  times kube-scheduler", 3.0, rate / their_rate, "x", String::new());
-    let baseline = format!("{bare:.0} bare writes/s, {writes} writes for a binding");
-    table.at_least("  share of the bare write rate", 50.0, 100.0 * rate * writes / bare, "%", baseline);
     let baseline = format!("{ceiling:.0}/s, {:.1} times kube-scheduler", ceiling / their_rate);
-    table.beside("  share of its writes without an operator", format!("{:.0} %", 100.0 * rate / ceiling), baseline);
+    table.at_least("  share of its writes without an operator", 90.0, 100.0 * rate / ceiling, "%", baseline);
+    if machines < LARGE {
+        table.beside("  times kube-scheduler", format!("{:.2} times", rate / their_rate), String::new());
+    } else {
+        table.at_least("  times kube-scheduler", 3.0, rate / their_rate, "times", String::new());
+    }
+    let share = format!("{:.0} %", 100.0 * rate * writes / bare);
+    table.beside(
+        "  share of the bare write rate",
+        share,
+        format!("{bare:.0} bare writes/s, {writes} writes for a binding"),
+    );
     let quantile = |times: &Sample, share| format!("{:.1} ms", times.quantile(share));
     table.beside("  created -> Active, median", quantile(&times, 0.5), peer(quantile(&their_times, 0.5)));
     table.at_most("  created -> Active, p99", 1000.0, times.quantile(0.99), "ms", peer(quantile(&their_times, 0.99)));

@@ -28,7 +28,7 @@ const TWIN: &str = "bare";
 /// From starting the program to its devices in the API. After each start, the benchmark itself does the two writes that a registration is.
 pub(crate) async fn measure_start(table: &mut Table, plane: &ControlPlane, cluster: &Cluster) -> Result<()> {
     let machine = Machine::expand()?;
-    let (mut starts, mut empty, mut same) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut starts, mut writes) = (Vec::new(), Vec::new());
     for _ in 0..STARTS {
         let node = cluster.admit(plane).await?;
         let kubeconfig = plane.kubeconfig_for(&node.identity)?;
@@ -40,21 +40,12 @@ pub(crate) async fn measure_start(table: &mut Table, plane: &ControlPlane, clust
         let registered = next(&mut seen, |devices| devices > 0).await?;
         starts.push(start.elapsed());
         drop(agent);
-        for (times, status) in
-            [(&mut empty, json!({"summary": {"gpus": "0/0"}})), (&mut same, json!(registered.status))]
-        {
-            tokio::time::sleep(PAUSE).await;
-            times.push(two_writes(cluster, &status).await?);
-        }
+        tokio::time::sleep(PAUSE).await;
+        writes.push(two_writes(cluster, &json!(registered.status)).await?);
     }
-    let started = Sample::from_times(starts).median();
-    table.beside("start -> object visible, median", format!("{started:.3} ms"), String::new());
-    for (title, times) in
-        [("  times two writes of a nearly empty object", empty), ("  times two writes of the same object", same)]
-    {
-        let bare = Sample::from_times(times).median();
-        table.at_most(title, 3.0, started / bare, "x", format!("{bare:.3} ms on an open connection"));
-    }
+    let (started, bare) = (Sample::from_times(starts).median(), Sample::from_times(writes).median());
+    let baseline = format!("{started:.1} ms; {bare:.1} ms for the two writes of the same object; elsewhere: NFD 73 ms");
+    table.at_most("start -> object visible, median", 1.5, started / bare, "times", baseline);
     Ok(())
 }
 
@@ -84,12 +75,11 @@ pub(crate) async fn measure_event(table: &mut Table, plane: &ControlPlane, clust
         writes.push(tokio::try_join!(shown, write_status(cluster, TWIN, &status))?.0);
     }
     let (events, writes) = (Sample::from_times(events), Sample::from_times(writes));
-    let baseline = |share| {
+    for (name, share) in [("median", 0.5), ("p99", 0.99)] {
         let (event, write) = (events.quantile(share), writes.quantile(share));
-        format!("{write:.3} ms until one write of the same status is visible: {:.2} times that", event / write)
-    };
-    table.beside("uevent -> object visible, median", format!("{:.3} ms", events.median()), baseline(0.5));
-    table.at_most("uevent -> object visible, p99", 50.0, events.quantile(0.99), "ms", baseline(0.99));
+        let baseline = format!("{event:.1} ms; {write:.1} ms until one write of the same status is visible");
+        table.at_most(&format!("uevent -> object visible, {name}"), 1.3, event / write, "times", baseline);
+    }
     Ok(())
 }
 

@@ -36,7 +36,7 @@ impl Table {
     pub(crate) fn at_least(&mut self, what: &str, limit: f64, value: f64, unit: &str, baseline: String) {
         let target = format!("≥ {limit} {unit}");
         let met = Some(value >= limit);
-        self.rows.push(Row { what: what.to_owned(), target, measured: format!("{value:.1} {unit}"), met, baseline });
+        self.rows.push(Row { what: what.to_owned(), target, measured: format!("{value:.2} {unit}"), met, baseline });
     }
 
     /// Adds a value that has no target of its own.
@@ -44,10 +44,10 @@ impl Table {
         self.rows.push(Row { what: what.to_owned(), target: String::new(), measured, met: None, baseline });
     }
 
-    /// Writes the table to standard output.
-    pub(crate) fn print(&self) -> Result<()> {
+    /// Writes the rows to standard output, below a line with the topic.
+    pub(crate) fn print(&self, topic: &str) -> Result<()> {
         let mut out = io::stdout().lock();
-        writeln!(out, "{:<58} {:>12} {:>18}        baseline of the same run", "", "target", "measured")?;
+        writeln!(out, "{topic:<58} {:>12} {:>18}        baseline of the same run", "target", "measured")?;
         for Row { what, target, measured, met, baseline } in &self.rows {
             let verdict = match met {
                 Some(true) => "met",
@@ -56,6 +56,6 @@ impl Table {
             };
             writeln!(out, "{what:<58} {target:>12} {measured:>18} {verdict:<6} {baseline}")?;
         }
-        Ok(())
+        Ok(writeln!(out)?)
     }
 }
