@@ -3,6 +3,8 @@
 //! `UPDATE_MANIFESTS=1 cargo test -p hatrack-api --test manifests` generates `k8s/crds/` from these types. `kubectl explain` shows the comments
 //! on their fields.
 
+#![warn(missing_docs)]
+
 pub mod access;
 pub mod agent;
 pub mod cluster_node;
