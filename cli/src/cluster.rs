@@ -149,7 +149,6 @@ impl Cluster {
         matches!(self, Self::Folder(_))
     }
 
-    /// The default namespace.
     pub fn namespace(&self) -> &str {
         match self {
             Self::Folder(_) => folder::NAMESPACE,
@@ -177,7 +176,6 @@ impl Cluster {
         Ok(self.binding(namespace, name).await?.ok_or_else(|| self.not_found::<HatBinding>(name))?)
     }
 
-    /// Creates a binding.
     pub async fn request(&self, request: &HatRequest) -> anyhow::Result<HatBinding> {
         match self {
             Self::Folder(folder) => Ok(folder.request(request)?),
@@ -193,7 +191,6 @@ impl Cluster {
         }
     }
 
-    /// Deletes a binding.
     pub async fn release(&self, binding: &HatBinding) -> anyhow::Result<()> {
         match self {
             Self::Folder(folder) => Ok(folder.release(binding)?),

@@ -11,7 +11,6 @@ pub enum Exit {
     Success,
     /// The answer is no: an object does not exist, or a rule refuses the request.
     No,
-    /// The command failed.
     Error,
     /// The exit code of a command that `hatrack wear` has run.
     Code(u8),

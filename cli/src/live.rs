@@ -30,7 +30,6 @@ const RETRY_PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::fr
 const BACKLOG: usize = 1024;
 
 enum Message {
-    /// Changes the picture.
     Change(Box<dyn FnOnce(&mut Picture) + Send>),
     /// The API server answers again.
     Back,

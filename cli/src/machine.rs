@@ -69,7 +69,6 @@ pub fn hostname(options: &MachineOptions) -> Result<String, CommandError> {
     Ok(host::collect(&root(options)?).identity.hostname)
 }
 
-/// The identity of this machine.
 pub fn identity() -> Identity {
     host::collect(&Root::machine()).identity
 }

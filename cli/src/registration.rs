@@ -58,12 +58,10 @@ pub struct Registration {
     pub inventory: Inventory,
 }
 
-/// The result of a registration.
 #[derive(Debug)]
 pub struct Registered {
     /// The node as stored in the cluster.
     pub node: ClusterNode,
-    /// Whether the node is new.
     pub created: bool,
     pub inventory: Inventory,
 }
@@ -77,7 +75,6 @@ pub fn node_name(hostname: &str) -> Result<String, RegistrationError> {
     }
 }
 
-/// The names of a node's devices.
 pub fn device_names(node: Option<&ClusterNode>) -> Names {
     let devices = node.and_then(|node| node.status.as_ref()).and_then(|status| status.devices.as_deref());
     Names::of_devices(devices.unwrap_or_default())

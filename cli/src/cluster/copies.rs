@@ -37,7 +37,6 @@ pub struct Copies {
     folder: Option<PathBuf>,
 }
 
-/// The content of a file.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Stored<T> {

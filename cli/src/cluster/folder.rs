@@ -28,7 +28,6 @@ use super::snapshot::Snapshot;
 use crate::clock;
 use crate::registration::{Registered, Registration, RegistrationError};
 
-/// The default namespace.
 pub const NAMESPACE: &str = "default";
 
 #[derive(Debug, Clone)]
@@ -158,7 +157,6 @@ impl Folder {
         Ok(is_new)
     }
 
-    /// Creates a binding.
     pub fn request(&self, request: &HatRequest) -> Result<HatBinding, Error> {
         let writer = self.lock()?;
         let mut binding = request.binding();

@@ -10,7 +10,6 @@ use serde_json::{Map, Value, json};
 
 use super::manifest::Step;
 
-/// The schema of a kind.
 pub struct Schema {
     tree: Value,
     patterns: HashMap<String, Regex>,

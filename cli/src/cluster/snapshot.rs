@@ -35,7 +35,6 @@ pub struct Snapshot {
     /// In Kubernetes, only commands that predict decisions read these two.
     pub agents: Vec<Agent>,
     pub umwelts: Vec<Umwelt>,
-    /// Whether the cluster is a folder.
     pub is_folder: bool,
     /// Whether the user may not list Agents and Umwelts.
     pub lacks_umwelts: bool,

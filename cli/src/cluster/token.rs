@@ -35,7 +35,6 @@ pub struct RandomError;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Token {
     pub id: String,
-    /// Name of the node.
     pub node: String,
     /// Class of the node. Absent if the token was not created by hatrack.
     pub class: Option<Class>,

@@ -22,7 +22,6 @@ pub trait WatchView<K> {
     fn selects(&self, object: &K) -> bool;
     /// Prints the objects that exist at first.
     fn print_all(&self, objects: &mut [K], printer: &Printer) -> anyhow::Result<()>;
-    /// Describes a new object.
     fn describe_new(&self, object: &K) -> String;
     /// Describes a change. Empty if the change is not worth a line.
     fn describe_change(&self, old: &K, new: &K) -> String;

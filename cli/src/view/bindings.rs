@@ -30,7 +30,6 @@ pub const fn style_of(phase: Phase) -> Style {
     }
 }
 
-/// The condition of a type.
 pub fn find<'a>(binding: &'a HatBinding, kind: &str) -> Option<&'a Condition> {
     binding.status.as_ref()?.conditions.iter().find(|condition| condition.type_ == kind)
 }
@@ -250,7 +249,6 @@ pub fn summary(bindings: &[HatBinding]) -> String {
     }
 }
 
-/// Describes a new binding.
 pub fn appeared(binding: &HatBinding, now: Timestamp) -> String {
     let who = wearer::short(&binding.spec.wearer.spiffe_id);
     let why = why(binding, now);

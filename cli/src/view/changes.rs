@@ -11,7 +11,6 @@ use super::nodes::{status, trouble};
 /// Maximum number of devices whose changes are listed. The rest is counted.
 const MAX_DEVICES: usize = 3;
 
-/// Describes a new node.
 pub fn appeared(node: &ClusterNode) -> String {
     let words = [format!("new: {}", status(node)), node.spec.class.to_string(), trouble(node)];
     words.into_iter().filter(|word| !word.is_empty()).collect::<Vec<_>>().join("; ")

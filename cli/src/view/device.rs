@@ -51,7 +51,6 @@ pub fn model(device: &Device) -> Option<String> {
     }
 }
 
-/// The memory of the device.
 pub fn memory(device: &Device) -> Option<String> {
     device.capacity.get(capacity::MEMORY).map(|capacity| amount::memory(&capacity.value))
 }

@@ -30,7 +30,6 @@ const MAX_TROUBLES: usize = 3;
 pub const FROM_BINDINGS: [&str; 4] = ["WORN", "WAITING", "BY", "UNTIL"];
 pub const FROM_POLICY: [&str; 2] = ["QUORUM", "WARMUP"];
 
-/// Sorts by name.
 pub fn sort(hats: &mut [Hat]) {
     hats.sort_by(|a, b| order::natural(&a.name_any(), &b.name_any()));
 }

@@ -49,7 +49,6 @@ impl Readiness {
     }
 }
 
-/// The condition of a type.
 pub fn find<'a>(node: &'a ClusterNode, kind: &str) -> Option<&'a Condition> {
     node.status.as_ref()?.conditions.as_deref()?.iter().find(|condition| condition.type_ == kind)
 }

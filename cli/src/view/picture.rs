@@ -69,11 +69,9 @@ impl<K> Default for Objects<K> {
     }
 }
 
-/// Something that has happened.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Event {
     pub at: Timestamp,
-    /// The noun of the kind.
     pub(super) kind: &'static str,
     /// The key of the object.
     pub about: String,
@@ -82,7 +80,6 @@ pub struct Event {
 
 #[derive(Debug, Default)]
 pub struct Picture {
-    /// Name of the cluster.
     pub name: String,
     /// The option that selects the cluster, for commands to type: ` --cluster lab`.
     pub option: String,

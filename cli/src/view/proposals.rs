@@ -158,7 +158,6 @@ pub fn difference(before: &str, after: &str) -> String {
     format!("\n{}\n{}", paint(style::HEADING, heading), lines(diff.lines().map(line)))
 }
 
-/// Number of proposals that wait for a review.
 pub fn to_review(proposals: &[Proposal]) -> usize {
     proposals.iter().filter(|proposal| phase(proposal) == ProposalPhase::Pending).count()
 }

@@ -246,7 +246,6 @@ fn headline(picture: &Picture, now: Timestamp, zone: &TimeZone) -> Vec<Part> {
     ]
 }
 
-/// The line of an event in the text output.
 pub fn event_line(event: &Event) -> String {
     let seconds = event.at.round(Unit::Second).unwrap_or(event.at);
     format!("{seconds}  {}  {}", clean(&event.about), clean(&event.text))

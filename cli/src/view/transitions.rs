@@ -74,7 +74,6 @@ fn row(record: &HatSwap, times: Times, wide: bool, now: Timestamp) -> Vec<Cell> 
     cells
 }
 
-/// The name of the binding.
 pub fn binding(record: &HatSwap) -> String {
     record.spec.binding_ref.as_ref().map(|binding| binding.name.clone()).unwrap_or_default()
 }

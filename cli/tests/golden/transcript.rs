@@ -88,7 +88,6 @@ impl Session {
         server
     }
 
-    /// Writes a file.
     pub fn file(&mut self, path: &str, content: &str) -> &mut Self {
         let path = self.folder().join(path);
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();

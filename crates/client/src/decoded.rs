@@ -30,12 +30,10 @@ pub enum Decoded<K> {
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Unreadable<K> {
-    /// Its metadata.
     pub metadata: ObjectMeta,
     /// The object without the fields and list entries that cannot be read; `None` if it is incomplete without them. It is for taking authority
     /// away and for showing, never for granting.
     pub rest: Option<K>,
-    /// What is wrong.
     pub flaw: Flaw,
 }
 

@@ -32,40 +32,28 @@ pub struct Plan {
 #[derive(Clone, Debug, PartialEq)]
 pub enum Action {
     /// Add the finalizer [`hatrack_api::hat_binding::FINALIZER`], so that the end of the binding is recorded.
-    Finalize {
-        /// UID of the binding.
-        binding: Uid,
-    },
+    Finalize { binding: Uid },
     /// Create a record. "Already exists" means that another operator has recorded this transition: observe its record, drop the rest of the plan
     /// and decide again. That decision completes the transition as recorded.
     Record(Arc<HatSwap>),
     /// Write the status of a binding, with the resourceVersion that was observed or that the last write of this plan returned.
     SetStatus {
-        /// UID of the binding.
         binding: Uid,
         /// The whole status.
         status: Box<HatBindingStatus>,
     },
     /// Remove the finalizer, after the end is recorded and the authority withdrawn.
-    Unfinalize {
-        /// UID of the binding.
-        binding: Uid,
-    },
+    Unfinalize { binding: Uid },
     /// Delete a binding that ended `ttlSecondsAfterEnd` ago.
-    Delete {
-        /// UID of the binding.
-        binding: Uid,
-    },
+    Delete { binding: Uid },
     /// Set `leaseTransitions` in the Lease of a silent node. The node stops every hat before it renews again.
     Fence {
-        /// Name of the node.
         node: String,
         /// The new value.
         transitions: i32,
     },
     /// Write `status.hats` of a ClusterNode.
     Assign {
-        /// Name of the node.
         node: String,
         /// The whole list.
         hats: Arc<[HatAssignment]>,
@@ -73,20 +61,12 @@ pub enum Action {
     /// Create or update the role of a wearer's service account.
     Grant(Box<Grant>),
     /// Delete such a role.
-    Withdraw {
-        /// UID of the binding.
-        binding: Uid,
-        /// Scope of the grant.
-        scope: Scope,
-    },
-    /// Write the status of a hat.
+    Withdraw { binding: Uid, scope: Scope },
     SetHatStatus {
-        /// Name of the hat.
         hat: String,
         /// The whole status.
         status: Box<HatStatus>,
     },
-    /// Write the status of the policy.
     SetPolicyStatus {
         /// The whole status.
         status: Box<HatPolicyStatus>,

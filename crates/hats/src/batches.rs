@@ -46,7 +46,6 @@ fn stage(action: &Action) -> Option<Stage> {
     }
 }
 
-/// The lane of an action.
 fn lane_of(action: &Action) -> String {
     match action {
         Action::Finalize { binding }

@@ -28,7 +28,6 @@ pub enum Misfit {
     NoDevice(DeviceClass),
     /// None of its devices of this class is usable, or none of those that match the selectors.
     Unusable {
-        /// The class.
         class: DeviceClass,
         /// Health reason of the first one.
         reason: String,
@@ -39,7 +38,6 @@ pub enum Misfit {
     InUse(DeviceClass),
     /// It has some devices, but not enough.
     TooFew {
-        /// The class.
         class: DeviceClass,
         /// How many it has.
         has: usize,
@@ -50,7 +48,6 @@ pub enum Misfit {
     },
     /// The largest free device has too little capacity.
     TooSmall {
-        /// The class.
         class: DeviceClass,
         /// Name of the capacity, such as `memory`.
         capacity: String,
@@ -61,7 +58,6 @@ pub enum Misfit {
     },
     /// A selector matches no free device.
     Selector {
-        /// The class.
         class: DeviceClass,
         /// The first selector that does not match the largest device.
         selector: String,
@@ -70,7 +66,6 @@ pub enum Misfit {
     Contended(DeviceClass),
     /// An expression failed.
     Fails {
-        /// The expression.
         expression: String,
         /// What went wrong.
         error: ExpressionError,
@@ -140,9 +135,7 @@ pub enum Unschedulable {
     NoNode(Vec<Misfit>),
     /// An expression failed on a node that might otherwise fit.
     Expression {
-        /// The expression.
         expression: String,
-        /// Name of the node.
         node: String,
         /// What went wrong.
         error: ExpressionError,

@@ -23,11 +23,8 @@ const MAX_RECORDED: usize = 10_000;
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub struct Lapse {
-    /// UID of the binding.
     pub binding: Uid,
-    /// Name of the hat.
     pub hat: String,
-    /// Scope of the grant.
     pub scope: Scope,
     /// Whether the grant was observed. Otherwise it may exist.
     pub is_observed: bool,

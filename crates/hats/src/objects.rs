@@ -28,7 +28,6 @@ pub(crate) fn created(metadata: &ObjectMeta) -> Timestamp {
     metadata.creation_timestamp.as_ref().map_or(Timestamp::MAX, |time| time.0)
 }
 
-/// Whether a binding has hatrack's finalizer.
 pub(crate) fn is_finalized(binding: &HatBinding) -> bool {
     binding.metadata.finalizers.iter().flatten().any(|finalizer| finalizer == FINALIZER)
 }

@@ -30,7 +30,6 @@ use crate::world::{Id, NodeView, World};
 /// A node with devices.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Placement {
-    /// Name of the node.
     pub node: String,
     /// Names of the devices, sorted.
     pub devices: Vec<String>,
@@ -39,7 +38,6 @@ pub struct Placement {
 /// A request for a placement.
 #[derive(Clone, Copy)]
 pub(crate) struct PlacementRequest<'a> {
-    /// Name of the hat.
     pub hat: &'a str,
     pub requirements: &'a HatRequirements,
     /// The binding. It is not placed on a node that is still stopping it.

@@ -53,7 +53,6 @@ pub struct Flaw {
     pub field: String,
     /// The expression, cut to one short line.
     pub expression: String,
-    /// What is wrong.
     pub error: ExpressionError,
 }
 
@@ -112,12 +111,10 @@ impl fmt::Debug for Evaluator {
 }
 
 impl Evaluator {
-    /// The signature of a node.
     pub fn node_signature(&self, node: &ClusterNode) -> Signature {
         self.signatures.of_node(node)
     }
 
-    /// The signature of a device.
     pub fn device_signature(&self, device: &Device) -> Signature {
         self.signatures.of_device(device)
     }

@@ -18,7 +18,6 @@ use crate::world::World;
 /// How many of a hat's records are searched for a predecessor.
 const LOOK_BACK: usize = 256;
 
-/// The succession policy of a hat.
 pub fn policy(hat: &Hat) -> SuccessionPolicy {
     hat.spec.succession.as_ref().map(|succession| succession.policy).unwrap_or_default()
 }

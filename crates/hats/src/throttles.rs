@@ -48,7 +48,6 @@ pub(crate) fn obstacles(request: &Request<'_>) -> Vec<Held> {
     umwelts::affords(request).err().into_iter().chain(others).collect()
 }
 
-/// The SPIFFE id of a service account.
 pub fn spiffe_id(policy: &HatPolicySpec, namespace: &str, name: &str) -> String {
     let domain = policy.trust_domain.as_deref().unwrap_or(default::TRUST_DOMAIN);
     format!("spiffe://{domain}/ns/{namespace}/sa/{name}")

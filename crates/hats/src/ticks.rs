@@ -11,9 +11,7 @@ pub const LOG_MESSAGE: &str = "hat.tick";
 /// The announcement of a record: the fields of a `hat.tick` log line, of a NATS payload, and of the text of an Event.
 #[derive(Serialize, Clone, Debug, PartialEq, Eq)]
 pub struct Tick {
-    /// Name of the hat.
     pub hat: String,
-    /// The wearer.
     pub wearer: SwapWearer,
     /// The kind of the record.
     pub event: SwapEvent,
@@ -32,7 +30,6 @@ pub struct Tick {
 }
 
 impl Tick {
-    /// The tick of a record.
     pub fn of(swap: &HatSwap) -> Self {
         let record = &swap.spec;
         Self {
@@ -46,7 +43,6 @@ impl Tick {
         }
     }
 
-    /// Whether the Event is a Warning.
     pub const fn is_warning(&self) -> bool {
         matches!(self.event, SwapEvent::Throttled | SwapEvent::Probation)
     }

@@ -25,11 +25,9 @@ pub enum Scope {
 pub struct Grant {
     /// UID of the HatBinding that gives this authority.
     pub binding: Uid,
-    /// Name of the hat.
     pub hat: String,
     /// Cluster or namespace.
     pub scope: Scope,
-    /// Rules of the role.
     pub rules: Vec<PolicyRule>,
     /// The wearer's service account, or a [`Grantee`] of another kind in that form. Read it with [`Grant::grantee`].
     pub subject: ServiceAccountRef,
@@ -77,13 +75,9 @@ impl From<Grantee> for ServiceAccountRef {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[allow(clippy::struct_excessive_bools, reason = "each kind is listed on its own")]
 pub struct Listed {
-    /// HatBindings.
     pub bindings: bool,
-    /// Hats.
     pub hats: bool,
-    /// The HatPolicy.
     pub policy: bool,
-    /// ClusterNodes.
     pub nodes: bool,
     /// RoleBindings and ClusterRoleBindings.
     pub grants: bool,
@@ -129,7 +123,6 @@ pub enum Rule {
 }
 
 impl Rule {
-    /// Every rule.
     pub const ALL: [Self; 16] = [
         Self::Policy,
         Self::HatExists,
@@ -207,7 +200,6 @@ impl Rules {
         self.0 & Self::UMWELTS != 0
     }
 
-    /// Whether a rule is enforced.
     pub const fn has(self, rule: Rule) -> bool {
         self.0 & (1 << rule as u32) != 0
     }

@@ -158,27 +158,22 @@ impl World {
         self.bindings.get(id).map(|binding| status_of(binding))
     }
 
-    /// A hat by its name.
     pub fn hat(&self, name: &str) -> Option<&Hat> {
         self.hats.get(name).map(AsRef::as_ref)
     }
 
-    /// Every hat.
     pub fn hats(&self) -> impl Iterator<Item = &Hat> {
         self.hats.values().map(AsRef::as_ref)
     }
 
-    /// The policy, if there is one.
     pub fn policy(&self) -> Option<&HatPolicy> {
         self.policy.as_deref()
     }
 
-    /// A binding by its UID.
     pub fn binding(&self, uid: &str) -> Option<&HatBinding> {
         self.bound(&Id::from(uid))
     }
 
-    /// A binding by its id.
     pub(crate) fn bound(&self, id: &Id) -> Option<&HatBinding> {
         self.bindings.get(id).map(AsRef::as_ref)
     }
@@ -198,12 +193,10 @@ impl World {
         self.records.stored_after(version)
     }
 
-    /// A record by its name.
     pub fn swap(&self, name: &str) -> Option<&HatSwap> {
         self.records.get(name)
     }
 
-    /// A node by its name.
     pub fn node(&self, name: &str) -> Option<&NodeView> {
         self.nodes.get(name).map(AsRef::as_ref)
     }
@@ -218,7 +211,6 @@ impl World {
         self.records.all()
     }
 
-    /// Every grant that exists.
     pub fn grants(&self) -> impl Iterator<Item = &Grant> {
         self.grants.values().map(AsRef::as_ref)
     }

@@ -17,16 +17,13 @@ pub enum FileError {
     /// The file is missing or unreadable.
     #[error("failed to read `{}`", path.display())]
     Read {
-        /// Path of the file.
         path: PathBuf,
-        /// The system's error.
         #[source]
         source: io::Error,
     },
     /// The file is not TOML, or has an unknown key or an invalid value.
     #[error("failed to parse `{}`", path.display())]
     Parse {
-        /// Path of the file.
         path: PathBuf,
         /// The parser's error, with line and column.
         #[source]

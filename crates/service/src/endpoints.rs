@@ -26,7 +26,6 @@ const CONNECTIONS: usize = 16;
 /// Longest time for a connection.
 const CONNECTION_TIME: Duration = Duration::from_secs(30);
 
-/// Content of the endpoints.
 pub trait Endpoints: Send + Sync + 'static {
     /// The metrics as text (OpenMetrics 1.0).
     fn metrics(&self) -> impl Future<Output = Result<String, std::fmt::Error>> + Send;

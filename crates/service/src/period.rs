@@ -11,17 +11,14 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
 pub struct Period(Duration);
 
 impl Period {
-    /// A period of seconds.
     pub const fn from_secs(seconds: u64) -> Self {
         Self(Duration::from_secs(seconds))
     }
 
-    /// A period of milliseconds.
     pub const fn from_millis(milliseconds: u64) -> Self {
         Self(Duration::from_millis(milliseconds))
     }
 
-    /// The duration.
     pub const fn get(self) -> Duration {
         self.0
     }

@@ -18,7 +18,6 @@ pub enum Unreadable {
     Byte {
         /// Line of the byte.
         line: usize,
-        /// Value of the byte.
         byte: u8,
     },
 }

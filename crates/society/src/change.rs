@@ -30,7 +30,6 @@ pub fn is_judged(proposal: &Proposal) -> bool {
 pub enum Step {
     /// Send this merge patch. It fails with a conflict if the target has changed since it was read.
     Patch(Value),
-    /// Delete the target.
     Delete,
     /// Report success with this message.
     Done(&'static str),

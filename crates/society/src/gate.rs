@@ -83,7 +83,6 @@ impl From<Proposal> for Case {
     }
 }
 
-/// A rule of the gate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Rule {
@@ -125,7 +124,6 @@ pub struct Gate<'a> {
     pub policy: &'a HatPolicySpec,
     /// Whether the admission policy refuses [`forgery`].
     pub has_admission: bool,
-    /// The time.
     pub now: Timestamp,
     /// The simulation disables single rules to prove that each is needed.
     pub without: Option<Rule>,

@@ -61,7 +61,6 @@ pub enum Health {
 }
 
 impl Health {
-    /// The health at a time.
     pub fn of(agent: &Agent, now: Timestamp) -> Self {
         let age = |time: Timestamp| now.duration_since(time).as_secs();
         if let Some(report) = agent.status.as_ref().and_then(|status| status.health.as_ref()) {

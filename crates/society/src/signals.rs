@@ -18,7 +18,6 @@ pub struct Decay {
 }
 
 impl Decay {
-    /// The decay of a signal.
     pub fn of(signal: &Pheromone) -> Self {
         let times = signal.spec.emitted_at.iter().chain(&signal.metadata.creation_timestamp);
         Self {

@@ -28,7 +28,6 @@ pub struct Caller {
     pub spiffe_id: String,
     /// A client with the caller's own credentials.
     pub client: Client,
-    /// The administrator's client.
     pub admin: Client,
 }
 
@@ -203,7 +202,6 @@ impl Caller {
         .await;
     }
 
-    /// Creates `object`.
     pub async fn create(&self, object: &Value) -> Outcome {
         let api = self.api(object);
         Outcome::of(api.create(&PostParams::default(), &serde_json::from_value(object.clone()).unwrap()).await)
@@ -238,7 +236,6 @@ impl Caller {
         Outcome::of(self.api(object).patch_subresource("approval", name, &PatchParams::default(), &change).await)
     }
 
-    /// Deletes `object`.
     pub async fn delete(&self, object: &Value) -> Outcome {
         Outcome::of(self.api(object).delete(text(object, "/metadata/name"), &DeleteParams::default()).await)
     }

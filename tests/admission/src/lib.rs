@@ -36,9 +36,7 @@ pub struct Node {
     pub name: String,
     /// Client with the node's certificate.
     pub client: Client,
-    /// The administrator's client.
     pub admin: Client,
-    /// The operator's client.
     pub operator: Client,
 }
 
@@ -190,13 +188,11 @@ pub enum Outcome {
     Refused {
         /// HTTP status.
         code: u16,
-        /// The message of the Status.
         message: String,
     },
 }
 
 impl Outcome {
-    /// The outcome of a request.
     pub fn of<T>(result: kube::Result<T>) -> Self {
         match result {
             Ok(_) => Self::Allowed,

@@ -16,7 +16,6 @@ use crate::society::connect;
 
 /// A control plane that knows what a node is.
 pub(crate) struct Cluster {
-    /// The administrator's client.
     pub(crate) admin: Client,
     binary: PathBuf,
 }

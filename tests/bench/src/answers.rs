@@ -37,7 +37,6 @@ impl Answers {
         Ok(Self { adb, library, nvml, _folder: folder })
     }
 
-    /// The adb server.
     pub(crate) fn adb(&self) -> &Server {
         &self.adb
     }

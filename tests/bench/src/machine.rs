@@ -19,7 +19,6 @@ pub(crate) struct Machine {
 }
 
 impl Machine {
-    /// Expands the machine.
     pub(crate) fn expand() -> Result<Self> {
         let copy = machine_copy(NAME)?;
         let phone = first_phone(&copy)?;

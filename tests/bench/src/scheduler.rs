@@ -15,7 +15,6 @@ use crate::workload::{Workload, write_all};
 
 const DRIVER: &str = "gpu.example.com";
 
-/// A running kube-scheduler.
 pub(crate) struct Scheduler {
     admin: Client,
     _process: Process,

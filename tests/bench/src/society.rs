@@ -69,7 +69,6 @@ impl Society {
         !self.finalizers.is_empty()
     }
 
-    /// The administrator's client.
     pub(crate) const fn admin(&self) -> &Client {
         &self.admin
     }

@@ -15,7 +15,6 @@ use jiff::{SignedDuration, Timestamp};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-/// A case.
 #[derive(Clone, Debug)]
 pub struct Case {
     /// The rule that its file is about.

@@ -12,7 +12,6 @@ const DISK: u64 = 512 << 20;
 /// The user and group of the agent in the image (`image/build`).
 const AGENT_ID: u64 = 990;
 
-/// Files for a machine.
 pub struct Payload {
     archive: tar::Builder<Vec<u8>>,
 }
@@ -81,7 +80,6 @@ impl Payload {
         Ok(())
     }
 
-    /// A symbolic link.
     pub fn link(&mut self, path: &str, target: &str) -> Result<()> {
         let mut header = tar::Header::new_gnu();
         header.set_entry_type(tar::EntryType::Symlink);

@@ -35,7 +35,6 @@ pub struct Gadget {
 pub struct Interface {
     /// Class, subclass and protocol.
     pub triple: (u8, u8, u8),
-    /// Its name.
     pub name: String,
 }
 
@@ -108,7 +107,6 @@ impl Phones {
         Self { gadgets }
     }
 
-    /// The devices.
     pub fn gadgets(&self) -> &[Gadget] {
         &self.gadgets
     }

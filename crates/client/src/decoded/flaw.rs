@@ -50,7 +50,6 @@ impl Flaw {
         Self(Box::new(Details { object, resource, fields, has_rest, reason: reason(error) }))
     }
 
-    /// The object.
     pub fn object(&self) -> &ObjectReference {
         &self.0.object
     }

@@ -15,7 +15,6 @@ pub type Versions = BTreeMap<String, String>;
 /// A version that could not be read, as `charts.sh` prints it. It differs from every version.
 pub const UNKNOWN: &str = "unknown";
 
-/// The charts of the cluster.
 #[derive(Debug, Clone, Default)]
 pub struct Charts {
     pub applied: BTreeMap<String, Chart>,

@@ -68,7 +68,6 @@ impl Timing {
     }
 }
 
-/// The system that a machine is left with.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Left {
     Untouched,

@@ -56,7 +56,6 @@ pub(crate) struct DeviceInfo {
     pub size: u128,
 }
 
-/// One node.
 #[derive(Clone, Debug)]
 pub struct NodeView {
     /// The ClusterNode without `status.hats`. It is large, so copies of a view share it.
@@ -314,7 +313,6 @@ impl NodeView {
         node
     }
 
-    /// Name of the node.
     pub fn name(&self) -> String {
         name_of(&self.node.metadata).to_owned()
     }
@@ -386,7 +384,6 @@ impl NodeView {
         self.order.iter().copied().filter(|index| self.devices()[*index].health.takes_new_hats()).collect()
     }
 
-    /// The group that the node belongs to.
     pub(crate) fn group(&self) -> &GroupKey {
         &self.group
     }

@@ -30,7 +30,6 @@ impl World {
         news
     }
 
-    /// Removes a hat.
     pub fn forget_hat(&mut self, name: &str) -> bool {
         self.requirements.remove(name);
         self.work.add_everything();
@@ -115,7 +114,6 @@ impl World {
         news
     }
 
-    /// Removes a binding.
     pub fn forget_binding(&mut self, uid: &str) -> bool {
         self.remove_binding(&uid.into())
     }
@@ -177,7 +175,6 @@ impl World {
         self.work.add_everything();
     }
 
-    /// Adds a record.
     pub fn observe_swap(&mut self, swap: HatSwap) -> bool {
         self.put_swap(&Arc::new(swap))
     }
@@ -190,7 +187,6 @@ impl World {
         news
     }
 
-    /// Removes a record.
     pub fn forget_swap(&mut self, name: &str) -> bool {
         let known = self.records.remove(name);
         if let Some(swap) = &known {
@@ -265,7 +261,6 @@ impl World {
         news
     }
 
-    /// Removes a grant.
     pub fn forget_grant(&mut self, binding: &str, scope: &Scope) -> bool {
         let id = Id::from(binding);
         self.invalidate_grants(&id);

@@ -17,7 +17,6 @@ use super::{Id, RecordName, World};
 pub enum ObjectKey {
     /// A HatSwap.
     Record {
-        /// Its name.
         name: String,
         /// The hat in its label.
         hat: String,

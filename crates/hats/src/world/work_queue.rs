@@ -42,7 +42,6 @@ pub(crate) enum NameTask {
     Fence,
     /// Update `status.hats` of a node.
     Assign,
-    /// Update the status of a hat.
     HatStatus,
 }
 

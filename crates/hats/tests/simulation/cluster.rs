@@ -202,7 +202,6 @@ impl Cluster {
         self.emit(Event::Hat(Box::new(hat)));
     }
 
-    /// Creates a hat.
     pub fn make_hat(&mut self, mut hat: Hat) {
         hat.metadata.creation_timestamp = Some(Time(self.now.wall));
         self.put_hat(hat);

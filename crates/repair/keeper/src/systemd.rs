@@ -29,7 +29,6 @@ struct Unit {
     path: OwnedObjectPath,
 }
 
-/// A connection.
 pub struct Systemd(Connection);
 
 impl Systemd {

@@ -50,7 +50,6 @@ impl Delivery {
         Self { kind, decision: Decision::new(&claims, None), claims, signer: None }
     }
 
-    /// What it says.
     pub fn claims(&self) -> &Claims {
         &self.claims
     }
@@ -83,7 +82,6 @@ impl<S: Store> Applier<S> {
         Self { config, journal, store }
     }
 
-    /// The journal.
     pub fn journal(&self) -> &Journal {
         &self.journal
     }

@@ -17,36 +17,36 @@ pub const FILE: &str = "/etc/hatrack/ops.toml";
 /// While this file exists, no operation starts.
 pub const STOP_FILE: &str = "/var/lib/hatrack-stopped";
 
-/// The whole file.
+/// Settings of the repair services and of `hatrack op`. An unknown key is an error.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Config {
-    /// The machines that belong together.
+    /// Name of the machines that belong together. Tokens for another workspace are refused.
     pub workspace: Name,
-    /// This machine.
+    /// Name of this machine in tokens, in NATS and in its journal.
     pub machine: Name,
-    /// Whose orders count.
+    /// Persons and keepers whose orders count, by name.
     #[serde(default)]
     pub signers: BTreeMap<Name, Signer>,
-    /// What can be ordered.
+    /// The operations that can be ordered, by name. All others are refused.
     #[serde(default)]
     pub operations: BTreeMap<Name, Operation>,
-    /// Who may send signed requests.
+    /// Who may send signed requests. The policy names each as `asker:NAME`.
     #[serde(default)]
     pub askers: BTreeMap<Name, Asker>,
-    /// Who may ask on the keeper's socket.
+    /// Who may ask on the keeper's socket. The policy names each as `persona:NAME`.
     #[serde(default)]
     pub personas: BTreeMap<Name, Persona>,
-    /// `hatrack-keeper apply`.
+    /// Settings of `hatrack-keeper apply`, which checks orders and starts their units.
     #[serde(default)]
     pub apply: Apply,
-    /// The agent of this machine, if it has one.
+    /// The agent of this machine. Without it, no rule with `while` signs.
     pub agent: Option<Agent>,
     /// `hatrack-keeper keep`, if it runs here.
     pub keeper: Option<Keeper>,
     /// `hatrack-keeper ledger`, if it runs here.
     pub ledger: Option<Ledger>,
-    /// The NATS server, if there is one.
+    /// The NATS server. Without it, other machines are reached only by ssh.
     pub nats: Option<Nats>,
 }
 
@@ -54,11 +54,11 @@ pub struct Config {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Signer {
-    /// The public key.
+    /// Its Ed25519 key, `ssh-ed25519 AAAA…`. No other signer or asker may have the same.
     pub key: PublicKey,
-    /// What it may order.
+    /// Patterns of what it may order, such as `restart:*`. Each names its operation; `*` stands for any characters.
     pub scopes: Vec<Glob>,
-    /// Whether it is a keeper and not a person.
+    /// Whether it is a keeper and not a person. After two operations in a row without success, only persons may order.
     #[serde(default)]
     pub keeper: bool,
 }
@@ -74,11 +74,11 @@ impl Signer {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Operation {
-    /// The arguments that it takes.
+    /// Patterns of the arguments that it takes; `*` stands for any characters.
     pub arguments: Vec<Glob>,
-    /// How often it may start.
+    /// How often it may start. Skipped runs do not count, and root is not limited.
     pub limit: Limit,
-    /// Whether the next boot is its success.
+    /// Whether the next boot is its success. It has failed if the machine still runs after 30 minutes.
     #[serde(default)]
     pub reboots: bool,
     /// Whether it takes the machine out of service. Keepers order such operations one at a time.
@@ -90,9 +90,9 @@ pub struct Operation {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Limit {
-    /// The number.
+    /// Most starts within `per`; at least 1.
     pub count: NonZeroUsize,
-    /// The period.
+    /// Length of the sliding window, such as `1h`. Only time in which the machine runs counts.
     pub per: Period,
 }
 
@@ -100,9 +100,9 @@ pub struct Limit {
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Asker {
-    /// The public key.
+    /// Its Ed25519 key, `ssh-ed25519 AAAA…`. No other signer or asker may have the same.
     pub key: PublicKey,
-    /// Its identity as a wearer of hats.
+    /// Its identity as a wearer of hats. Without it, no rule with `while = "hat:NAME"` signs its requests.
     pub spiffe_id: Option<String>,
 }
 
@@ -110,21 +110,21 @@ pub struct Asker {
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Persona {
-    /// Name of the user.
+    /// The Unix user that it runs as, by which the keeper recognizes it on the socket.
     pub user: String,
-    /// Its identity as a wearer of hats.
+    /// Its identity as a wearer of hats. Without it, no rule with `while = "hat:NAME"` signs its requests.
     pub spiffe_id: Option<String>,
 }
 
-/// `[apply]`.
+/// `[apply]`: the service that checks orders, records them and starts their units.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
 pub struct Apply {
-    /// Takes orders and questions.
+    /// Unix socket for orders and questions, open to the user and the group of the service.
     pub socket: PathBuf,
-    /// The journal.
+    /// File that records each decision and outcome, as lines of JSON. No operation starts while it cannot be written.
     pub journal: PathBuf,
-    /// See [`STOP_FILE`].
+    /// While this file exists, no operation starts. `hatrack op stop` creates it, and `hatrack op resume` removes it.
     pub stop_file: PathBuf,
     /// Folder with the last result of each check.
     pub checks: PathBuf,
@@ -147,11 +147,11 @@ impl Default for Apply {
     }
 }
 
-/// `[agent]`.
+/// `[agent]`: where keeper and checks learn whether the API server answers, and who wears which hat.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
 pub struct Agent {
-    /// Address of its `/metrics`.
+    /// Address of its `/metrics`, `/healthz` and `/readyz`.
     pub address: SocketAddr,
     /// Folder with the files of the worn hats.
     pub hats: PathBuf,
@@ -166,19 +166,19 @@ impl Default for Agent {
     }
 }
 
-/// `[keeper]`.
+/// `[keeper]`: the service that signs requests by its policy, or holds them for a person.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
 pub struct Keeper {
-    /// Takes requests.
+    /// Unix socket for requests, open to the user and the group of the service.
     pub socket: PathBuf,
-    /// The policy.
+    /// File with the rules by which it signs without a person.
     pub policy: PathBuf,
-    /// The private key.
+    /// Its Ed25519 key in the format of `ssh-keygen`, without a passphrase. A signer with `keeper = true` must have the public half.
     pub key_file: PathBuf,
-    /// Other machines whose requests it judges.
+    /// Other machines whose requests it judges. This needs `[nats]`.
     pub machines: Vec<Name>,
-    /// Requests that it takes of one asker within a minute.
+    /// Requests that it takes of one persona or asker within a minute. Further ones are refused.
     pub requests_per_minute: usize,
 }
 
@@ -194,15 +194,15 @@ impl Default for Keeper {
     }
 }
 
-/// `[ledger]`.
+/// `[ledger]`: the service that collects the journals of all machines in git.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
 pub struct Ledger {
-    /// A bare git repository.
+    /// Folder of a bare git repository, which is created if it is missing.
     pub repository: PathBuf,
-    /// URL to which it is pushed.
+    /// URL to which it is pushed, never by force. Without it, the ledger stays on this machine.
     pub remote: Option<String>,
-    /// Files that branch off from another, for a reason that a person knows.
+    /// Files of the ledger, as `MACHINE/HASH.jsonl`, that branch off from another for a known reason. `check ledger` accepts them.
     pub known_forks: Vec<String>,
 }
 
@@ -212,15 +212,15 @@ impl Default for Ledger {
     }
 }
 
-/// `[nats]`.
+/// `[nats]`: the server that carries requests, orders and journals between machines. It needs JetStream.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Nats {
-    /// `nats://` or `tls://`.
+    /// Address of the server, beginning with `nats://` or `tls://`.
     pub url: String,
     /// A `.creds` file. A service reads its credential `nats` instead.
     pub credentials: Option<PathBuf>,
-    /// CA certificate of the server.
+    /// PEM file with the CA certificate of the server.
     pub certificate_authority: Option<PathBuf>,
 }
 

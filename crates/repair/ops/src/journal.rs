@@ -22,7 +22,6 @@ pub struct Now {
     pub boot: String,
     /// Seconds since the boot.
     pub uptime: u64,
-    /// A random text.
     pub nonce: String,
     /// Whether `hatrack op stop` is in force.
     pub stopped: bool,
@@ -31,7 +30,6 @@ pub struct Now {
 /// An operation that has started.
 #[derive(Debug, Clone)]
 pub struct Run {
-    /// Its order.
     pub order: Decision,
     /// Whether the next boot is its success.
     pub reboots: bool,
@@ -125,7 +123,6 @@ impl Journal {
         self.requests.insert(id.clone(), (scope.clone(), progress));
     }
 
-    /// All lines.
     pub fn entries(&self) -> &[Entry] {
         &self.entries
     }

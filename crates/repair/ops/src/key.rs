@@ -105,12 +105,10 @@ impl PrivateKey {
         Some(Self { pair, public })
     }
 
-    /// The public half.
     pub fn public(&self) -> PublicKey {
         self.public
     }
 
-    /// Signs a message.
     pub fn sign(&self, message: &[u8]) -> Vec<u8> {
         self.pair.sign(message).as_ref().to_vec()
     }

@@ -22,7 +22,6 @@ pub enum Added {
     Forged,
 }
 
-/// All files.
 #[derive(Debug, Default)]
 pub struct Ledger {
     files: BTreeMap<String, Vec<Entry>>,
@@ -67,7 +66,6 @@ impl Ledger {
         Added::To(path)
     }
 
-    /// Whether the ledger has a line.
     pub fn has(&self, entry: &Entry) -> bool {
         self.places.contains_key(&entry.hash)
     }

@@ -13,7 +13,6 @@ use crate::values::{Id, Name, Scope, Words, hex};
 /// Longest line, in bytes.
 pub(crate) const MAX_SIZE: usize = 32 << 10;
 
-/// The content of a line.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Line {
     /// Whose journal it is.
@@ -24,7 +23,6 @@ pub struct Line {
     pub time: Timestamp,
     /// Seconds that the machine is known to have run since the first line. Limits are counted in them.
     pub running: u64,
-    /// What happened.
     #[serde(flatten)]
     pub event: Event,
 }
@@ -47,35 +45,22 @@ pub enum Event {
     /// A person has refused a held request.
     Dismissed(Decision),
     /// Nobody has decided a held request in time.
-    Expired {
-        /// The request.
-        id: Id,
-        /// Its operation.
-        scope: Scope,
-    },
-    /// The machine has refused an order.
+    Expired { id: Id, scope: Scope },
     Refused {
-        /// The order.
         #[serde(flatten)]
         order: Decision,
-        /// Why.
         refusal: Refusal,
     },
     /// The unit of an order is about to start.
     Started {
-        /// The order.
         #[serde(flatten)]
         order: Decision,
         /// Whether the next boot is its success.
         reboots: bool,
     },
-    /// An operation has its outcome.
     Ended {
-        /// The request.
         id: Id,
-        /// Its operation.
         scope: Scope,
-        /// How it ended.
         #[serde(flatten)]
         end: End,
     },
@@ -91,9 +76,7 @@ pub enum Event {
 /// What a signer or root said about a request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Decision {
-    /// The request.
     pub id: Id,
-    /// Its operation.
     pub scope: Scope,
     /// The asker's words.
     pub why: Words,
@@ -116,7 +99,6 @@ pub struct Decision {
 pub struct Proof {
     /// The machine's name for the key.
     pub signer: Name,
-    /// The key.
     pub key: PublicKey,
     /// The token as it arrived.
     pub token: String,
@@ -128,12 +110,11 @@ impl Decision {
         Self { id, scope, why, asker, rule, note, proof }
     }
 
-    /// Who decided.
+    /// `root` if there is no signature.
     pub fn signer(&self) -> &str {
         self.proof.as_ref().map_or("root", |proof| proof.signer.as_str())
     }
 
-    /// Who asked.
     pub fn asker(&self) -> &str {
         self.asker.as_ref().map_or(self.signer(), Words::as_str)
     }
@@ -142,7 +123,6 @@ impl Decision {
 /// How an operation ended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct End {
-    /// In a word.
     pub outcome: Outcome,
     /// In the words of the unit.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -180,7 +160,6 @@ pub struct Entry {
     pub text: String,
     /// SHA-256 of the text.
     pub hash: String,
-    /// The content.
     pub line: Line,
 }
 
@@ -225,7 +204,6 @@ impl From<Entry> for String {
 pub struct Damage {
     /// The first line is 1.
     pub number: usize,
-    /// What is wrong.
     pub why: String,
 }
 

@@ -10,14 +10,18 @@ use serde::Deserialize;
 use crate::config::Config;
 use crate::values::{Glob, Name, Scope, any_matches};
 
-/// The whole file.
+/// The rules of a keeper. A request that no rule signs is held for a person.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Policy {
+    /// Version of the format; only 1 is known.
     version: u32,
+    /// Must be the workspace of `ops.toml`.
     workspace: Name,
+    /// Requests that are always held for a person, whatever `auto-sign` says.
     #[serde(default)]
     require_manual: Vec<RequireManual>,
+    /// Requests that are signed without a person. The first rule that matches, and whose condition is met, signs.
     #[serde(default)]
     auto_sign: Vec<AutoSign>,
 }
@@ -25,17 +29,24 @@ pub struct Policy {
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct RequireManual {
+    /// Patterns of what is held, such as `reboot:*`. `restart:k3s` also holds `restart:k3s.service`.
     scopes: Vec<Glob>,
+    /// Patterns of the machines that the rule is for; all machines if it is absent.
     machines: Option<Vec<Glob>>,
 }
 
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct AutoSign {
+    /// Unique among the rules. The journal records it with each order.
     name: Name,
+    /// Patterns of what is signed, such as `restart:*`. Each names its operation.
     scopes: Vec<Glob>,
+    /// Patterns of the machines that the rule is for; all machines if it is absent.
     machines: Option<Vec<Glob>>,
+    /// Patterns of who may ask: `persona:NAME` or `asker:NAME`.
     from: Vec<Glob>,
+    /// Sign only while this is so: `api-away` or `hat:NAME`. A keeper can confirm that only for its own machine.
     r#while: Option<Condition>,
 }
 

@@ -37,17 +37,14 @@ pub enum Call {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Query {
-    /// The [`Status`].
     Status,
     /// Up to [`PAGE`] lines after this many.
     Lines(usize),
-    /// The [`Progress`] of a request.
     Progress(Id),
     /// The same, once it no longer runs, or after a few seconds.
     Outcome(Id),
 }
 
-/// A reply.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Reply {
@@ -69,17 +66,14 @@ pub enum Reply {
 pub struct Unexpected(String);
 
 impl Reply {
-    /// The status, if it is one.
     pub fn status(self) -> Result<Status, Unexpected> {
         if let Self::Status(status) = self { Ok(*status) } else { Err(self.unexpected()) }
     }
 
-    /// The lines, if it has any.
     pub fn lines(self) -> Result<Vec<Entry>, Unexpected> {
         if let Self::Lines(lines) = self { Ok(lines) } else { Err(self.unexpected()) }
     }
 
-    /// The progress, if it is one.
     pub fn progress(self) -> Result<Progress, Unexpected> {
         if let Self::Progress(progress) = self { Ok(progress) } else { Err(self.unexpected()) }
     }
@@ -104,9 +98,7 @@ impl From<Result<Progress, Refusal>> for Reply {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Status {
-    /// Its workspace.
     pub workspace: Name,
-    /// Its name.
     pub machine: Name,
     /// What an order has to name.
     pub state_version: String,
@@ -131,9 +123,7 @@ pub struct Status {
 /// A request that waits for a person.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Held {
-    /// Its id.
     pub id: Id,
-    /// Its operation.
     pub scope: Scope,
     /// `persona:NAME` or `asker:NAME`.
     pub asker: String,
@@ -161,9 +151,7 @@ pub enum Progress {
     Expired,
     /// Its unit runs.
     Running,
-    /// It has an outcome.
     Ended {
-        /// The outcome.
         #[serde(flatten)]
         end: End,
         /// How long it ran.

@@ -79,7 +79,6 @@ fn patterns() -> [String; 20] {
     .map(str::to_owned)
 }
 
-/// The filter.
 #[derive(Debug)]
 pub struct Redactor {
     patterns: Vec<Regex>,

@@ -10,54 +10,51 @@ use crate::values::Name;
 pub struct Refusal {
     /// For programs.
     pub reason: Reason,
-    /// Why.
     pub message: String,
-    /// What to do.
     pub hint: String,
 }
 
 /// The guard that refused. Journals record the names, so they cannot change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, strum::Display)]
 pub enum Reason {
-    /// Not a valid token or call.
+    /// The token or call cannot be parsed, is too large, or went to a service that does not take it.
     Malformed,
-    /// The key or the user is not listed.
+    /// The key or the user is no signer, asker or persona of the machine, or the call lacks a signature that it needs.
     UnknownSender,
-    /// The signature does not fit.
+    /// The token names a listed key, but that key has not made its signature.
     BadSignature,
-    /// For another workspace or machine.
+    /// The token is for another workspace or machine, or for a machine that this keeper does not judge.
     WrongMachine,
-    /// Too old, or from the future.
+    /// The token has expired or is not valid yet, by the machine's clock. It lasts 10 minutes, and clocks may differ by one.
     OutOfTime,
-    /// The signer may not order this.
+    /// The signer's scopes do not cover the operation, or only a keeper or only a person may decide this.
     OutOfScope,
     /// The machine has no such operation, or not with this argument.
     NotEnabled,
-    /// Another request has the id.
+    /// An earlier request for another operation or argument has the same id.
     IdTaken,
-    /// No such request waits for a person.
+    /// The request to dismiss is not held: it is unknown, decided or expired.
     NotHeld,
-    /// Something happened since the asker looked.
+    /// Since the request was made, the machine has booted, started another operation, or resumed after a stop.
     StateMoved,
-    /// Another operation runs.
+    /// Another operation runs, and a machine runs one at a time.
     Busy,
-    /// Too many, or too often.
+    /// A limit is reached: the operation's own, 10 skipped runs in an hour, the keeper's requests per minute, or 64 held requests, 8 of one sender.
     Limit,
-    /// The last operations have failed.
+    /// The last two operations failed or were interrupted. Keepers may order again once one has succeeded.
     PersonsOnly,
-    /// `hatrack op stop`.
+    /// Root has run `hatrack op stop`, which lasts until `hatrack op resume`.
     Stopped,
-    /// The journal cannot be written.
+    /// The journal cannot be written, for example on a full disk. Nothing starts without its line.
     NoJournal,
-    /// systemd cannot start the unit.
+    /// systemd does not answer, lacks the operation's unit, or still runs it.
     NoUnit,
-    /// A reason of a later version.
+    /// A reason of a later version of hatrack, which this one does not know.
     #[serde(other)]
     Other,
 }
 
 impl Reason {
-    /// A refusal for this reason.
     pub fn refusal(self, message: impl Into<String>, hint: impl Into<String>) -> Refusal {
         Refusal { reason: self, message: message.into(), hint: hint.into() }
     }

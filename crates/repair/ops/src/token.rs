@@ -40,14 +40,12 @@ pub enum Kind {
     Dismissal,
 }
 
-/// The content of a token.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claims {
     /// The workspace.
     pub aud: Name,
     /// The machine that applies it.
     pub sub: Name,
-    /// The operation.
     pub scope: Scope,
     /// The state of the machine that it is for.
     pub expected_state_version: String,
@@ -55,7 +53,7 @@ pub struct Claims {
     pub jti: Id,
     /// When it was made, in seconds since 1970.
     pub iat: i64,
-    /// When it expires.
+    /// When it expires, in seconds since 1970. It counts for at most [`LIFETIME`] after `iat`.
     pub exp: i64,
     /// The asker's words.
     pub why: Words,

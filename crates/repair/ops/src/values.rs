@@ -20,7 +20,6 @@ macro_rules! checked_text {
         pub struct $name(String);
 
         impl $name {
-            /// The text.
             pub fn as_str(&self) -> &str {
                 &self.0
             }
@@ -181,7 +180,6 @@ impl Glob {
     }
 }
 
-/// Whether one of the patterns matches.
 pub fn any_matches(globs: &[Glob], text: &str) -> bool {
     globs.iter().any(|glob| glob.matches(text))
 }
@@ -199,7 +197,6 @@ pub fn list(values: impl IntoIterator<Item = impl fmt::Display>) -> String {
     if texts.is_empty() { "none".to_owned() } else { texts.join(", ") }
 }
 
-/// Bytes as hexadecimal digits.
 pub fn hex(bytes: &[u8]) -> String {
     bytes
         .iter()

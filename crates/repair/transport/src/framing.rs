@@ -13,7 +13,6 @@ pub const MAX_CALL: u64 = 32 << 10;
 /// Largest reply, in bytes.
 const MAX_REPLY: u64 = 1 << 20;
 
-/// Writes a message.
 pub async fn write(stream: &mut (impl AsyncWrite + Unpin), message: &impl Serialize) -> Result<()> {
     let mut line = serde_json::to_vec(message)?;
     line.push(b'\n');

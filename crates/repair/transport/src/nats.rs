@@ -36,7 +36,6 @@ const PERMISSIONS: &str = "docs/orders.md lists the permissions that a user need
 /// Questions that are answered at the same time.
 const QUESTIONS: usize = 32;
 
-/// A connection.
 #[derive(Debug, Clone)]
 pub struct Nats {
     client: Client,
@@ -48,7 +47,6 @@ pub struct Nats {
 }
 
 impl Nats {
-    /// Connects to the server of a configuration.
     pub async fn connect(config: &Config) -> Result<Self> {
         let nats = config.nats.as_ref().context("hatrack.ops.nats.url is not set")?;
         let mut options = ConnectOptions::new();

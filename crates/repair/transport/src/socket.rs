@@ -27,7 +27,6 @@ const CALLER_TIME: Duration = Duration::from_secs(30);
 /// Time for a reply. A machine that needs repair may be slow.
 const REPLY_TIME: Duration = Duration::from_mins(2);
 
-/// Makes a call.
 pub async fn call(path: &Path, call: &Call) -> Result<Reply> {
     let exchange = async { framing::exchange(&mut BufReader::new(UnixStream::connect(path).await?), call).await };
     let reply = timeout(REPLY_TIME, exchange).await.unwrap_or_else(|late| Err(late.into()));

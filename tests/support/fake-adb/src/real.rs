@@ -41,7 +41,6 @@ impl RealServer {
         Ok(server)
     }
 
-    /// Where it listens.
     pub fn address(&self) -> SocketAddr {
         self.address
     }

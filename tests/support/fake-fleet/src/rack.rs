@@ -19,7 +19,6 @@ use crate::Desk;
 pub struct Rack {
     /// It has the administrator's kubeconfig, and kubectl.
     pub desk: Desk,
-    /// The control plane.
     pub plane: Arc<PrivateControlPlane>,
     admin: Client,
     machines: Vec<(Program, MachineCopy)>,

@@ -48,7 +48,6 @@ impl Run {
         }
     }
 
-    /// Types a line.
     pub async fn types(&mut self, line: &str) {
         self.process.stdin.as_mut().unwrap().write_all(format!("{line}\n").as_bytes()).await.unwrap();
     }
@@ -63,7 +62,6 @@ impl Run {
         self.process.kill().await.unwrap();
     }
 
-    /// Its process id.
     pub fn pid(&self) -> u32 {
         self.process.id().unwrap()
     }

@@ -9,7 +9,6 @@ use serde::Deserialize;
 
 use crate::{Answer, VARIABLE, code};
 
-/// A machine with GPUs.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub(crate) struct Machine {
@@ -41,7 +40,6 @@ impl Default for Machine {
     }
 }
 
-/// One GPU.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact that NVML tells on its own")]

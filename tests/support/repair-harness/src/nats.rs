@@ -19,7 +19,6 @@ pub struct NatsServer {
 }
 
 impl NatsServer {
-    /// Starts one.
     pub async fn start() -> Self {
         let mut server = Self::configured("");
         server.restart().await;
@@ -64,12 +63,10 @@ impl NatsServer {
         self.process.as_ref().unwrap().says(text).await;
     }
 
-    /// Its address.
     pub fn url(&self) -> String {
         format!("nats://{}:{}", self.host, self.port)
     }
 
-    /// Kills it.
     pub fn kill(&mut self) {
         self.process = None;
     }

@@ -19,7 +19,6 @@ pub struct Shell {
 /// What a command did.
 #[derive(Debug)]
 pub struct Output {
-    /// The exit code.
     pub code: Option<i32>,
     /// Standard output.
     pub data: String,

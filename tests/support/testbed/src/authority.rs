@@ -38,7 +38,6 @@ pub struct Identity {
     pub ca_pem: String,
 }
 
-/// A certificate authority with its key.
 pub(crate) struct Authority {
     issuer: Issuer<'static, KeyPair>,
     ca_pem: String,

@@ -45,9 +45,7 @@ const FLOCK_HINT: &str = "it is part of util-linux, which every Debian has; put 
 pub struct Binaries {
     /// The key-value store.
     pub etcd: PathBuf,
-    /// The API server.
     pub kube_apiserver: PathBuf,
-    /// The controllers.
     pub kube_controller_manager: PathBuf,
 }
 

@@ -56,7 +56,6 @@ impl Deref for Cluster {
 }
 
 impl Cluster {
-    /// The name of the node.
     pub const NODE: &str = "node-1";
 
     /// An [`Image::busybox`] that every node has.

@@ -13,14 +13,12 @@ pub enum Error {
         action: &'static str,
         /// The file or folder.
         path: PathBuf,
-        /// Why it failed.
         #[source]
         source: std::io::Error,
     },
     /// A program that the control plane needs is not there; `hint` says how to get it.
     #[error("{program} is missing: {hint}")]
     Missing {
-        /// The program's name.
         program: &'static str,
         /// How to get it.
         hint: &'static str,
@@ -28,18 +26,14 @@ pub enum Error {
     /// A program could not be started.
     #[error("cannot start {program}")]
     Start {
-        /// The program.
         program: String,
-        /// Why it failed.
         #[source]
         source: std::io::Error,
     },
     /// A program ran and failed; `output` is the end of what it said.
     #[error("{program} failed ({status}):\n{output}")]
     Failed {
-        /// The program.
         program: String,
-        /// Its exit status.
         status: String,
         /// The last lines of its output.
         output: String,
@@ -60,7 +54,6 @@ pub enum Error {
     Certificate {
         /// What was tried.
         action: &'static str,
-        /// Why it failed.
         #[source]
         source: rcgen::Error,
     },
@@ -75,7 +68,6 @@ pub enum Error {
     Socket {
         /// What was tried.
         action: &'static str,
-        /// Why it failed.
         #[source]
         source: std::io::Error,
     },
@@ -87,18 +79,12 @@ pub enum Error {
     Api {
         /// What was tried.
         action: String,
-        /// The client's error.
         #[source]
         source: Box<kube::Error>,
     },
     /// A manifest cannot be read as Kubernetes objects.
     #[error("{}: {reason}", path.display())]
-    Manifest {
-        /// The file.
-        path: PathBuf,
-        /// What is wrong with it.
-        reason: String,
-    },
+    Manifest { path: PathBuf, reason: String },
     /// Something that must follow within a bound did not.
     #[error("timed out after {seconds} s: {awaited}")]
     Timeout {
@@ -109,7 +95,6 @@ pub enum Error {
     },
 }
 
-/// The result of everything in this crate.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 /// Tests unwrap, and what they print then is this: the logs in it must stay readable.

@@ -47,7 +47,6 @@ impl Manager {
         manager
     }
 
-    /// The address of its bus.
     pub fn bus(&self) -> String {
         format!("unix:path={}", self.folder.join("run/bus").display())
     }
@@ -96,7 +95,6 @@ impl Manager {
         String::from_utf8_lossy(&output.stdout).trim().to_owned()
     }
 
-    /// A property of a unit.
     pub fn property(&self, unit: &str, property: &str) -> String {
         self.run(&["show", "--value", &format!("--property={property}"), unit])
     }

@@ -24,7 +24,6 @@ impl Reservation {
         Ok(Self { address, _socket: socket })
     }
 
-    /// The reserved address.
     pub(crate) fn address(&self) -> SocketAddr {
         self.address
     }

@@ -165,12 +165,10 @@ impl Program {
         soon(&format!("{name} >= {value}"), polled).await;
     }
 
-    /// Its process.
     pub fn pid(&self) -> Pid {
         Pid::from_raw(i32::try_from(self.child.id()).unwrap())
     }
 
-    /// Sends a signal.
     pub fn signal(&self, signal: Signal) {
         kill(self.pid(), signal).unwrap();
     }

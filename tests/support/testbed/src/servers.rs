@@ -64,9 +64,7 @@ const CONTROLLERS: [&str; 11] = [
 pub enum Server {
     /// etcd, which keeps the objects.
     Etcd,
-    /// kube-apiserver.
     ApiServer,
-    /// kube-controller-manager.
     ControllerManager,
 }
 
@@ -90,7 +88,6 @@ pub struct Options {
     /// Whether kube-apiserver logs each request once it is answered
     /// ([`PrivateControlPlane::audit`](crate::PrivateControlPlane::audit)).
     pub audit: bool,
-    /// Whether kube-controller-manager runs.
     pub controller_manager: bool,
 }
 
@@ -315,7 +312,6 @@ fn remove_sockets(folder: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Copies a folder.
 fn copy(from: &Path, to: &Path) -> Result<()> {
     let output = Command::new("cp").arg("--recursive").args([from, to]).output();
     let output = output.map_err(|source| Error::Start { program: "cp".into(), source })?;

@@ -66,7 +66,6 @@ impl<'a> Askers<'a> {
         Ok((Asker { name: format!("asker:{name}"), spiffe_id: asker.spiffe_id.as_deref() }, claims))
     }
 
-    /// Whether a request was counted before.
     pub fn has_counted(&self, asker: &Asker<'_>, request: &Claims) -> bool {
         self.counted.borrow().get(&asker.name).is_some_and(|all| all.iter().any(|earlier| earlier.request == *request))
     }

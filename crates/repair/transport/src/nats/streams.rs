@@ -127,7 +127,6 @@ impl Nats {
         self.store(stream, last, headers, text).await
     }
 
-    /// Publishes a line of a machine's journal.
     pub async fn publish_line(&self, machine: &Name, entry: &Entry) -> Result<()> {
         self.store(Stream::Audit, machine.as_str(), HeaderMap::new(), &entry.text).await.map(drop)
     }

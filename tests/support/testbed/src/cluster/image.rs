@@ -53,7 +53,6 @@ impl Image {
         self.add(path.as_ref(), Entry::Copy(source.into()))
     }
 
-    /// Adds a symbolic link.
     #[must_use]
     pub fn link(self, path: impl AsRef<Path>, target: impl Into<PathBuf>) -> Self {
         self.add(path.as_ref(), Entry::Link(target.into()))

@@ -48,7 +48,6 @@ impl Namespaces {
         Ok(namespaces)
     }
 
-    /// The network namespace.
     pub(super) fn network(&self) -> PathBuf {
         PathBuf::from(format!("/proc/{}/ns/net", self.init))
     }

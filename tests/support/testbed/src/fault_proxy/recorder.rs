@@ -11,7 +11,6 @@ use super::rules::{Matcher, lock};
 /// One request that reached the proxy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Recorded {
-    /// The method.
     pub method: Method,
     /// The path, such as `/apis/society.zeta.io/v1alpha1/clusternodes/gpu-1/status`.
     pub path: String,

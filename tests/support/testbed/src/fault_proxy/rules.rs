@@ -14,7 +14,6 @@ pub struct Matcher {
 }
 
 impl Matcher {
-    /// Every request.
     pub fn any() -> Self {
         Self::default()
     }
