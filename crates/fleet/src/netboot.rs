@@ -1,16 +1,16 @@
 //! `nix run .#netboot`: starts machines into an installer over the network, and installs them after one typed answer.
 
-mod audience;
 mod batch;
+mod boot_server;
 mod describe;
 mod dnsmasq;
 mod guards;
 mod http;
 mod interface;
-mod newcomers;
+mod mac_filter;
 mod report;
-mod shelf;
 mod stages;
+mod unknown_hosts;
 
 use std::path::PathBuf;
 use std::pin::pin;
@@ -19,11 +19,11 @@ use std::process::ExitCode;
 use anyhow::Result;
 use hatrack_service::error::{WithHint as _, reason, refusal};
 
-use self::audience::Audience;
 use self::batch::Batch;
+use self::boot_server::BootServer;
 use self::guards::Candidate;
 use self::interface::Interface;
-use self::shelf::Shelf;
+use self::mac_filter::MacFilter;
 use crate::cluster::{ACCESS_HINT, Cluster, Members};
 use crate::flake::{Flake, Host};
 use crate::power::{self, Request};
@@ -95,9 +95,9 @@ async fn describe_new(flake: &Flake, options: &Options, interface: Interface) ->
     if options.dry_run {
         return Ok(ExitCode::SUCCESS);
     }
-    let mut shelf = Shelf::open(interface, Audience::AllBut(known), &options.installer).await?;
-    let names = newcomers::describe(&mut shelf, &folder, &flake.hosts, &asked.unwrap_or_default()).await?;
-    shelf.close().await?;
+    let mut server = BootServer::open(interface, MacFilter::AllBut(known), &options.installer).await?;
+    let names = unknown_hosts::describe(&mut server, &folder, &flake.hosts, &asked.unwrap_or_default()).await?;
+    server.close().await?;
     if !names.is_empty() {
         if !hatrack_service::text::read(&folder.join("flake.nix")).is_ok_and(|text| text.contains("readHosts")) {
             say("In flake.nix, change `hosts = {` to `hosts = hatrack.lib.readHosts ./hosts // {`.");
@@ -145,14 +145,14 @@ async fn install(flake: &Flake, options: &Options, interface: Interface) -> Resu
     let listed = hosts
         .iter()
         .flat_map(|host| host.mac_addresses.iter().map(|mac| (mac.clone(), host.ssh_keys.join("\n") + "\n")));
-    let mut shelf = Shelf::open(interface, Audience::Only(listed.collect()), &options.installer).await?;
+    let mut server = BootServer::open(interface, MacFilter::Only(listed.collect()), &options.installer).await?;
     if options.power {
-        switch_on(flake, &mut shelf, &hosts).await?;
+        switch_on(flake, &mut server, &hosts).await?;
     }
     // Only now: sudo has read its password from the same terminal.
     let mut keyboard = Keyboard::open();
-    gather(&mut shelf, &mut keyboard, &hosts).await?;
-    let reports = shelf.close().await?;
+    gather(&mut server, &mut keyboard, &hosts).await?;
+    let reports = server.close().await?;
 
     let members = admit(&hosts, options).await?;
     let mut candidates = Vec::new();
@@ -186,32 +186,32 @@ async fn install(flake: &Flake, options: &Options, interface: Interface) -> Resu
 }
 
 /// The first machines boot while others are still being switched. A failure of the servers waits until the BMCs are logged out of.
-async fn switch_on(flake: &Flake, shelf: &mut Shelf, hosts: &[&Host]) -> Result<()> {
+async fn switch_on(flake: &Flake, server: &mut BootServer, hosts: &[&Host]) -> Result<()> {
     let mut switching = pin!(power::switch_all(flake, hosts, Request::Netboot, power::TIMEOUT));
     let mut served = Ok(());
     loop {
         tokio::select! {
             switched = &mut switching => return switched.and(served),
-            arrived = announce_arrival(shelf, hosts), if served.is_ok() => served = arrived,
+            arrived = announce_arrival(server, hosts), if served.is_ok() => served = arrived,
         }
     }
 }
 
 /// It is cancel-safe.
-async fn announce_arrival(shelf: &mut Shelf, hosts: &[&Host]) -> Result<()> {
-    let (address, report) = shelf.arrival().await?;
+async fn announce_arrival(server: &mut BootServer, hosts: &[&Host]) -> Result<()> {
+    let (address, report) = server.arrival().await?;
     let host = hosts.iter().find(|host| host.mac_addresses.contains(&report.mac));
     say(format!("{address} is {}: {}", host.map_or("none of them", |host| &host.name), report.hardware()));
     Ok(())
 }
 
 /// Waits until all hosts have reported, or the person goes on.
-async fn gather(shelf: &mut Shelf, keyboard: &mut Keyboard, hosts: &[&Host]) -> Result<()> {
+async fn gather(server: &mut BootServer, keyboard: &mut Keyboard, hosts: &[&Host]) -> Result<()> {
     say("Start them from the network. Enter goes on without those that are missing.");
-    while !hosts.iter().all(|host| shelf.reports.values().any(|report| host.mac_addresses.contains(&report.mac))) {
+    while !hosts.iter().all(|host| server.reports.values().any(|report| host.mac_addresses.contains(&report.mac))) {
         tokio::select! {
             _ = keyboard.line() => break,
-            arrived = announce_arrival(shelf, hosts) => arrived?,
+            arrived = announce_arrival(server, hosts) => arrived?,
         }
     }
     Ok(())

@@ -13,8 +13,8 @@ use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
 use tokio::process::{Child, ChildStderr, Command};
 
-use super::audience::{Audience, is_mac};
 use super::interface::Interface;
+use super::mac_filter::{MacFilter, is_mac};
 use super::stages::Stage;
 use crate::process::within;
 
@@ -44,13 +44,13 @@ enum Client {
 }
 
 pub enum Event {
-    Asking(Asking),
+    PxeRequest(PxeRequest),
     /// With the MAC address.
     Reached(String, Stage),
 }
 
 /// A firmware asks for something to boot.
-pub struct Asking {
+pub struct PxeRequest {
     pub mac: String,
     /// As in RFC 4578: 0 is a legacy BIOS, 7 and 9 are UEFI on x86_64.
     pub architecture: u16,
@@ -58,14 +58,14 @@ pub struct Asking {
 
 impl Dnsmasq {
     /// Returns once it listens. `server` is the URL of the HTTP server.
-    pub async fn start(interface: &Interface, audience: &Audience, installer: &Path, server: &str) -> Result<Self> {
+    pub async fn start(interface: &Interface, filter: &MacFilter, installer: &Path, server: &str) -> Result<Self> {
         let folder = tftp_folder(installer, server).context("cannot prepare the files for TFTP")?;
         // sudo has a PATH of its own.
         let path = std::env::var_os("PATH").unwrap_or_default();
         let program = std::env::split_paths(&path).map(|folder| folder.join("dnsmasq")).find(|file| file.is_file());
         let mut command = Command::new(if nix::unistd::geteuid().is_root() { "env" } else { "sudo" });
         command.args(["/bin/sh", "-c", TETHER, "sh"]).arg(program.unwrap_or_else(|| "dnsmasq".into()));
-        command.args(options(interface, audience, folder.path(), server).iter().map(|option| format!("--{option}")));
+        command.args(options(interface, filter, folder.path(), server).iter().map(|option| format!("--{option}")));
         command.env("LC_ALL", "C").stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
         let mut process = command.spawn().context("cannot start dnsmasq as root")?;
         let log = BufReader::new(process.stderr.take().context("dnsmasq has no log")?).lines();
@@ -118,7 +118,9 @@ impl Dnsmasq {
                 [transaction, kind, mac, ..] if kind.starts_with("PXE(") && is_mac(mac) => {
                     let mac = mac.to_owned();
                     match self.clients.remove(transaction) {
-                        Some(Client::Firmware(architecture)) => return Ok(Event::Asking(Asking { mac, architecture })),
+                        Some(Client::Firmware(architecture)) => {
+                            return Ok(Event::PxeRequest(PxeRequest { mac, architecture }));
+                        }
                         Some(Client::Ipxe) => return Ok(Event::Reached(mac, Stage::IpxeRuns)),
                         None => {}
                     }
@@ -159,7 +161,7 @@ fn tftp_folder(installer: &Path, server: &str) -> Result<TempDir> {
     Ok(folder)
 }
 
-fn options(interface: &Interface, audience: &Audience, folder: &Path, server: &str) -> Vec<String> {
+fn options(interface: &Interface, filter: &MacFilter, folder: &Path, server: &str) -> Vec<String> {
     let fixed = "conf-file=/dev/null port=0 bind-interfaces except-interface=lo keep-in-foreground pid-file leasefile-ro log-dhcp \
                  log-facility=- enable-tftp dhcp-match=set:ipxe,175 pxe-service=tag:!ipxe,7,hatrack,ipxe.efi \
                  pxe-service=tag:!ipxe,9,hatrack,ipxe.efi";
@@ -171,9 +173,9 @@ fn options(interface: &Interface, audience: &Audience, folder: &Path, server: &s
         // For a firmware with which iPXE cannot load autoexec.ipxe.
         format!("dhcp-boot=tag:ipxe,{server}/start"),
     ]);
-    let (listed, ignored): (Vec<_>, _) = match audience {
-        Audience::Only(listed) => (listed.keys().collect(), "!listed"),
-        Audience::AllBut(known) => (known.iter().collect(), "listed"),
+    let (listed, ignored): (Vec<_>, _) = match filter {
+        MacFilter::Only(listed) => (listed.keys().collect(), "!listed"),
+        MacFilter::AllBut(known) => (known.iter().collect(), "listed"),
     };
     options.extend(listed.into_iter().filter(|mac| is_mac(mac)).map(|mac| format!("dhcp-mac=set:listed,{mac}")));
     options.push(format!("dhcp-ignore=tag:{ignored}"));

@@ -5,8 +5,8 @@ use std::net::IpAddr;
 use anyhow::{Context as _, Result, bail, ensure};
 use hatrack_service::error::refusal;
 
+use super::boot_server::Reports;
 use super::report::Report;
-use super::shelf::Reports;
 use crate::cluster::Members;
 use crate::flake::Host;
 

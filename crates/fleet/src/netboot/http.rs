@@ -21,7 +21,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::audience::Audience;
+use super::mac_filter::MacFilter;
 use super::report::Report;
 
 /// It is fixed, so that waiting installers find the next run.
@@ -32,7 +32,7 @@ const MAX_CONNECTIONS: usize = 64;
 /// Enough for twenty machines that load the installer over 100 Mbit/s.
 const CONNECTION_TIME: Duration = Duration::from_mins(30);
 
-pub enum Visit {
+pub enum HttpEvent {
     /// The machine with this MAC address loads the installer.
     Booting(String),
     Report(IpAddr, Result<Box<Report>, String>),
@@ -41,30 +41,30 @@ pub enum Visit {
 /// It serves until it is dropped.
 pub struct Server {
     pub url: String,
-    pub visits: mpsc::Receiver<Visit>,
+    pub events: mpsc::Receiver<HttpEvent>,
     _task: JoinSet<Infallible>,
 }
 
 struct Pages {
-    audience: Arc<Audience>,
+    filter: Arc<MacFilter>,
     start: Bytes,
     boot: Bytes,
     kernel: Bytes,
     initrd: Bytes,
-    visits: mpsc::Sender<Visit>,
+    events: mpsc::Sender<HttpEvent>,
 }
 
 impl Server {
-    pub async fn start(address: Ipv4Addr, audience: Arc<Audience>, installer: &Path) -> Result<Self> {
+    pub async fn start(address: Ipv4Addr, filter: Arc<MacFilter>, installer: &Path) -> Result<Self> {
         let url = format!("http://{address}:{PORT}");
         let read = |name| {
             let file = installer.join(name);
             fs::read(&file).map(Bytes::from).with_context(|| format!("cannot read {}", file.display()))
         };
         let cmdline = String::from_utf8_lossy(&read("cmdline")?).trim().to_owned();
-        let (sender, visits) = mpsc::channel(MAX_CONNECTIONS);
+        let (sender, events) = mpsc::channel(MAX_CONNECTIONS);
         let pages = Pages {
-            audience,
+            filter,
             start: format!("#!ipxe\nchain {url}/boot/${{netX/mac:hexhyp}} || exit 1\n").into(),
             boot: format!(
                 "#!ipxe\nkernel {url}/kernel initrd=initrd {cmdline} hatrack.netboot={url} hatrack.mac=${{netX/mac}}\n\
@@ -73,11 +73,11 @@ impl Server {
             .into(),
             kernel: read("kernel")?,
             initrd: read("initrd")?,
-            visits: sender,
+            events: sender,
         };
         let listener = TcpListener::bind((address, PORT)).await.with_context(|| format!("cannot listen at {url}"));
         let task = JoinSet::from_iter([serve(listener.hint("is another netboot running?")?, Arc::new(pages))]);
-        Ok(Self { url, visits, _task: task })
+        Ok(Self { url, events, _task: task })
     }
 }
 
@@ -112,10 +112,10 @@ impl Pages {
             (&Method::GET, path) if let Some(mac) = path.strip_prefix("/boot/") => {
                 let mac = mac.replace('-', ":");
                 // A router that names the boot server sends every machine here.
-                if !self.audience.includes(&mac) {
+                if !self.filter.includes(&mac) {
                     return (StatusCode::OK, "#!ipxe\nexit 1\n".into());
                 }
-                _ = self.visits.try_send(Visit::Booting(mac));
+                _ = self.events.try_send(HttpEvent::Booting(mac));
                 &self.boot
             }
             _ => return (StatusCode::NOT_FOUND, "not found\n".into()),
@@ -134,10 +134,10 @@ impl Pages {
             bytes.context("it is cut off, or longer than 4 MiB").and_then(|bytes| Report::parse(&bytes.to_bytes()));
         let report = report.map(Box::new).map_err(|error| reason(&error));
         let (status, text) = match &report {
-            Ok(report) => (StatusCode::OK, self.audience.keys_of(&report.mac).cloned().unwrap_or_default()),
+            Ok(report) => (StatusCode::OK, self.filter.keys_of(&report.mac).cloned().unwrap_or_default()),
             Err(why) => (StatusCode::BAD_REQUEST, why.clone()),
         };
-        _ = self.visits.try_send(Visit::Report(peer, report));
+        _ = self.events.try_send(HttpEvent::Report(peer, report));
         (status, text.into())
     }
 }

@@ -6,7 +6,7 @@ use base64::prelude::BASE64_STANDARD;
 use hatrack_api::cluster_node::{Device, DeviceClass, Disk, System};
 use serde::Deserialize;
 
-use super::audience::is_mac;
+use super::mac_filter::is_mac;
 use crate::terminal::count;
 
 #[derive(Debug, Clone, Deserialize)]

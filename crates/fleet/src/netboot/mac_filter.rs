@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-pub enum Audience {
+pub enum MacFilter {
     /// These MAC addresses, each with the ssh keys that its installer lets in.
     Only(BTreeMap<String, String>),
     /// All other MAC addresses. Their installers let nobody in.
     AllBut(BTreeSet<String>),
 }
 
-impl Audience {
+impl MacFilter {
     pub fn includes(&self, mac: &str) -> bool {
         match self {
             Self::Only(listed) => listed.contains_key(mac),

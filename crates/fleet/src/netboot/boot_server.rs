@@ -10,10 +10,10 @@ use anyhow::Result;
 use hatrack_service::error::refusal;
 use tokio::time::{Instant, sleep_until};
 
-use super::audience::Audience;
-use super::dnsmasq::{Asking, Dnsmasq, Event};
-use super::http::{PORT, Server, Visit};
+use super::dnsmasq::{Dnsmasq, Event, PxeRequest};
+use super::http::{HttpEvent, PORT, Server};
 use super::interface::Interface;
+use super::mac_filter::MacFilter;
 use super::report::Report;
 use super::stages::{Stage, Stages};
 use crate::terminal::say;
@@ -27,26 +27,26 @@ const SLOW_START: Duration = Duration::from_mins(5);
 
 pub type Reports = BTreeMap<IpAddr, Report>;
 
-pub struct Shelf {
+pub struct BootServer {
     pub reports: Reports,
     interface: Interface,
-    audience: Arc<Audience>,
+    filter: Arc<MacFilter>,
     dnsmasq: Dnsmasq,
-    server: Server,
+    http: Server,
     started: Instant,
     next_check: Instant,
     stages: Stages,
     said: BTreeSet<String>,
 }
 
-impl Shelf {
-    pub async fn open(interface: Interface, audience: Audience, installer: &Path) -> Result<Self> {
-        let audience = Arc::new(audience);
-        let server = Server::start(interface.address, audience.clone(), installer).await?;
-        let dnsmasq = Dnsmasq::start(&interface, &audience, installer, &server.url).await?;
+impl BootServer {
+    pub async fn open(interface: Interface, filter: MacFilter, installer: &Path) -> Result<Self> {
+        let filter = Arc::new(filter);
+        let http = Server::start(interface.address, filter.clone(), installer).await?;
+        let dnsmasq = Dnsmasq::start(&interface, &filter, installer, &http.url).await?;
         let started = Instant::now();
         let (reports, stages, said) = Default::default();
-        Ok(Self { reports, interface, audience, dnsmasq, server, started, next_check: started + CHECK, stages, said })
+        Ok(Self { reports, interface, filter, dnsmasq, http, started, next_check: started + CHECK, stages, said })
     }
 
     /// Waits for a report from an installer that has not reported before. It is cancel-safe.
@@ -54,14 +54,14 @@ impl Shelf {
         loop {
             tokio::select! {
                 event = self.dnsmasq.next() => match event? {
-                    Event::Asking(asking) => self.note_request(asking),
+                    Event::PxeRequest(request) => self.note_request(request),
                     Event::Reached(mac, stage) => self.note_stage(&mac, stage),
                 },
                 () = sleep_until(self.next_check) => self.check()?,
-                Some(visit) = self.server.visits.recv() => match visit {
-                    Visit::Booting(mac) => self.note_stage(&mac, Stage::LoadsInstaller),
-                    Visit::Report(address, Err(why)) => self.say_once(format!("{address} sent a report that was refused: {why}")),
-                    Visit::Report(address, Ok(report)) => {
+                Some(event) = self.http.events.recv() => match event {
+                    HttpEvent::Booting(mac) => self.note_stage(&mac, Stage::LoadsInstaller),
+                    HttpEvent::Report(address, Err(why)) => self.say_once(format!("{address} sent a report that was refused: {why}")),
+                    HttpEvent::Report(address, Ok(report)) => {
                         self.note_stage(&report.mac, Stage::Reported);
                         if self.store(address, &report) {
                             return Ok((address, *report));
@@ -87,9 +87,9 @@ impl Shelf {
         self.reports.insert(address, report.clone()).is_none_or(|earlier| earlier.host_key != report.host_key)
     }
 
-    fn note_request(&mut self, Asking { mac, architecture }: Asking) {
+    fn note_request(&mut self, PxeRequest { mac, architecture }: PxeRequest) {
         match architecture {
-            _ if !self.audience.includes(&mac) => self.say_once(format!("{mac} asks to boot, and gets no answer")),
+            _ if !self.filter.includes(&mac) => self.say_once(format!("{mac} asks to boot, and gets no answer")),
             0 => self.say_once(format!("{mac} asks by legacy PXE: switch its firmware to UEFI")),
             7 | 9 => self.note_stage(&mac, Stage::Offered),
             _ => self.say_once(format!("{mac} is not x86_64: install it with `nix run .#install`")),
@@ -97,7 +97,7 @@ impl Shelf {
     }
 
     fn note_stage(&mut self, mac: &str, stage: Stage) {
-        if !self.audience.includes(mac) {
+        if !self.filter.includes(mac) {
             return;
         }
         self.stages.reach(mac, stage);

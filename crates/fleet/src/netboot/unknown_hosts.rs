@@ -7,10 +7,10 @@ use std::path::Path;
 use anyhow::Result;
 use hatrack_service::program::show_error;
 
+use super::boot_server::BootServer;
 use super::describe;
 use super::guards::owners;
 use super::report::Report;
-use super::shelf::Shelf;
 use crate::cluster::Members;
 use crate::flake::Host;
 use crate::terminal::{Keyboard, say};
@@ -19,7 +19,12 @@ const KEYS: &str =
     "Type `a` to write a host for each new machine, `a ADDRESS [NAME]` for one, or `q` to end; then Enter.";
 
 /// Returns the names of the hosts that were written into the folder of the flake.
-pub async fn describe(shelf: &mut Shelf, folder: &Path, hosts: &[Host], members: &Members) -> Result<Vec<String>> {
+pub async fn describe(
+    server: &mut BootServer,
+    folder: &Path,
+    hosts: &[Host],
+    members: &Members,
+) -> Result<Vec<String>> {
     let taken: Vec<_> = hosts.iter().map(|host| &host.name).chain(members.keys()).collect();
     // Names by MAC address.
     let mut written: BTreeMap<String, String> = BTreeMap::new();
@@ -31,7 +36,7 @@ pub async fn describe(shelf: &mut Shelf, folder: &Path, hosts: &[Host], members:
     loop {
         let line = tokio::select! {
             line = keyboard.line() => line.unwrap_or_else(|| "q".to_owned()),
-            arrival = shelf.arrival() => {
+            arrival = server.arrival() => {
                 let (address, report) = arrival?;
                 let owner = owner(&report, &written).unwrap_or_else(|| format!("a new {}", describe::class_of(&report).as_str()));
                 say(format!("{address} is {owner}: {} ({})", report.hardware(), report.mac));
@@ -50,7 +55,7 @@ pub async fn describe(shelf: &mut Shelf, folder: &Path, hosts: &[Host], members:
         };
         let before = written.len();
         let is_meant = |address: &IpAddr| only.is_none_or(|only| only == address.to_string());
-        for (address, report) in shelf.reports.iter().filter(|(address, _)| is_meant(address)) {
+        for (address, report) in server.reports.iter().filter(|(address, _)| is_meant(address)) {
             if owner(report, &written).is_none() {
                 match describe::write(&folder.join("hosts"), &taken, name, *address, report) {
                     Ok(name) => _ = written.insert(report.mac.clone(), name),
