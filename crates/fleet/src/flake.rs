@@ -36,9 +36,11 @@ pub struct Host {
     pub is_static: bool,
     /// Where its agent listens.
     pub agent: String,
-    pub founds: bool,
+    #[serde(rename = "founds")]
+    pub is_founder: bool,
     /// Whether it runs an API server and etcd.
-    pub serves: bool,
+    #[serde(rename = "serves")]
+    pub is_server: bool,
     pub disks: Vec<String>,
     pub hardware_id: Option<String>,
     pub mac_addresses: Vec<String>,

@@ -112,7 +112,7 @@ async fn describe_new(flake: &Flake, options: &Options, interface: Interface) ->
 /// Checks the hosts against the cluster as it is now. There need be none if the founder is among them.
 async fn admit(hosts: &[&Host], options: &Options) -> Result<Members> {
     let members = match members().await {
-        Err(error) if hosts.iter().any(|host| host.founds) => {
+        Err(error) if hosts.iter().any(|host| host.is_founder) => {
             if !options.is_for_restore() {
                 say(format!("This founds a new cluster: {}", reason(&error)));
             }
@@ -160,7 +160,7 @@ async fn install(flake: &Flake, options: &Options, interface: Interface) -> Resu
         match guards::candidate(host, &flake.hosts, &members, &reports) {
             Ok(candidate) => candidates.push(candidate),
             // The others may have been admitted only for its sake.
-            Err(error) if host.founds => {
+            Err(error) if host.is_founder => {
                 return Err(refusal(
                     format!("the founder {} cannot be installed: {error}", host.name),
                     "no disk was changed",

@@ -28,9 +28,9 @@ use tokio::signal::ctrl_c;
 use tokio::sync::watch;
 
 use self::lease::UpdateLease;
-use self::plan::{How, Plan, Survey};
+use self::plan::{Plan, Strategy, Survey};
 use self::remote::Remote;
-use self::rollout::{Rollout, Site as _, Timing};
+use self::rollout::{Backend as _, Rollout, Timing};
 use crate::cluster::{ACCESS_HINT, Cluster, Cordon};
 use crate::flake::Flake;
 use crate::process::{nix, output};
@@ -55,8 +55,8 @@ pub struct Options {
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     skip: Vec<String>,
     /// How many machines to update at a time. Servers, storage machines and the first machine of each class go alone
-    #[arg(long, value_name = "NUMBER", default_value = "1")]
-    at_once: NonZeroUsize,
+    #[arg(long, alias = "at-once", value_name = "NUMBER", default_value = "1")]
+    max_unavailable: NonZeroUsize,
     /// Print the plan; build and change nothing
     #[arg(long)]
     dry_run: bool,
@@ -142,8 +142,8 @@ async fn make_plan(flake: &Flake, options: &Options, remote: &Remote<'_>) -> Res
         .buffer_unordered(EVALUATIONS)
         .try_collect()
         .await?;
-    let machines = stream::iter(flake.hosts.iter().filter(|host| host.serves || is_chosen(&host.name)))
-        .map(async |host| (host.name.clone(), remote.look(&host.name).await.map_err(|error| reason(&error))))
+    let machines = stream::iter(flake.hosts.iter().filter(|host| host.is_server || is_chosen(&host.name)))
+        .map(async |host| (host.name.clone(), remote.probe(&host.name).await.map_err(|error| reason(&error))))
         .buffer_unordered(CONNECTIONS)
         .collect()
         .await;
@@ -156,7 +156,7 @@ async fn make_plan(flake: &Flake, options: &Options, remote: &Remote<'_>) -> Res
         storage: remote.storage().await.map_err(|error| reason(&error)),
         only_reversible: options.only_reversible,
         skipped: &options.skip,
-        at_once: options.at_once.get(),
+        max_unavailable: options.max_unavailable.get(),
         no_way_back: options.no_way_back,
     };
     survey.plan().map_err(|obstacles| {
@@ -168,7 +168,7 @@ async fn make_plan(flake: &Flake, options: &Options, remote: &Remote<'_>) -> Res
 }
 
 async fn carry_out(plan: &Plan, remote: &Remote<'_>) -> Result<ExitCode> {
-    let open = plan.changes().filter(|change| matches!(change.how, How::Continue(_)));
+    let open = plan.changes().filter(|change| matches!(change.strategy, Strategy::Continue(_)));
     lift_old_cordons(remote, &open.map(|change| &change.host.name).collect::<Vec<_>>()).await?;
     if plan.stages.is_empty() {
         return Ok(ExitCode::SUCCESS);

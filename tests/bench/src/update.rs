@@ -16,17 +16,21 @@ pub(crate) async fn measure(table: &mut Table) -> Result<()> {
         rack.add(&program("HATRACK_AGENT")?, name, "gpu-worker").await;
         rack.desk.write(&format!("{name}/on-begin"), "sleep 5");
     }
-    let seconds = async |at_once: &str| {
+    let seconds = async |max_unavailable: &str| {
         for name in &names {
-            rack.desk.set_system(name, at_once, at_once);
+            rack.desk.set_system(name, max_unavailable, max_unavailable);
         }
         let start = Instant::now();
-        let output = rack.desk.command(&format!("update --yes --settle 1s --at-once {at_once}")).output().await?;
+        let output = rack
+            .desk
+            .command(&format!("update --yes --settle 1s --max-unavailable {max_unavailable}"))
+            .output()
+            .await?;
         ensure!(output.status.success(), "the update failed: {output:?}");
         Ok(start.elapsed().as_secs_f64())
     };
     let (alone, together) = (seconds("1").await?, seconds("4").await?);
     let baseline = format!("one after the other: {alone:.1} s, {:.2} times as long", alone / together);
-    table.beside("update of 8 workers with --at-once 4", format!("{together:.1} s"), baseline);
+    table.beside("update of 8 workers with --max-unavailable 4", format!("{together:.1} s"), baseline);
     Ok(())
 }

@@ -40,7 +40,7 @@ impl<'a> Batch<'a> {
     /// Installs the founder first and alone. Nothing is begun after a failure, which may be that of all. A founder that
     /// waits for a restore has no kubeconfig yet.
     pub async fn install<'c>(&self, candidates: &[Candidate<'c>], is_for_restore: bool) -> Vec<(&'c str, Result<()>)> {
-        let (founders, others): (Vec<_>, Vec<_>) = candidates.iter().partition(|candidate| candidate.host.founds);
+        let (founders, others): (Vec<_>, Vec<_>) = candidates.iter().partition(|candidate| candidate.host.is_founder);
         let (mut results, mut access) = (Vec::new(), None);
         for founder in founders {
             let result = self.one(founder, None).await;

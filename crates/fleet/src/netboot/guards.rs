@@ -48,7 +48,7 @@ pub fn check_founder(host: &Host, members: &Members) -> Result<()> {
     let mut living = members
         .iter()
         .filter(|(other, it)| *other != name && it.is_control_plane && (it.is_ready || it.kubelet == Some(true)));
-    match living.next().filter(|_| host.founds) {
+    match living.next().filter(|_| host.is_founder) {
         Some((other, _)) => Err(refusal(
             format!("{name} would found a second, empty cluster beside the server {other}"),
             "make another server the founder first (docs/day-2.md of hatrack, \"Lose the founder\"); to restore a backup, add `-- --for-restore`",
@@ -103,7 +103,7 @@ mod tests {
 
     #[test]
     fn founder_is_refused_only_beside_another_living_server() {
-        for (founds, name, is_control_plane, is_ready, kubelet, is_refused) in [
+        for (is_founder, name, is_control_plane, is_ready, kubelet, is_refused) in [
             (true, "control-2", true, true, None, true),
             (true, "control-2", true, false, Some(true), true),
             (true, "control-2", true, false, Some(false), false),
@@ -112,7 +112,7 @@ mod tests {
             (false, "control-2", true, true, None, false),
         ] {
             let host = json!({
-                "name": "gpu-1", "class": "control-plane", "system": "x86_64-linux", "agent": "", "founds": founds,
+                "name": "gpu-1", "class": "control-plane", "system": "x86_64-linux", "agent": "", "founds": is_founder,
                 "serves": true, "disks": [], "macAddresses": [], "sshKeys": [],
             });
             let member = Member { is_ready, is_control_plane, kubelet, ..Member::default() };

@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 
 use super::charts::Versions;
 
-pub const LOOK: &str = include_str!("look.sh");
+pub const PROBE: &str = include_str!("probe.sh");
 pub const CHARTS: &str = include_str!("charts.sh");
 
 #[derive(Debug, Clone, Default)]
@@ -44,7 +44,7 @@ pub struct Trial {
 }
 
 impl Machine {
-    /// Reads the output of [`LOOK`] on the machine that should be `name`.
+    /// Reads the output of [`PROBE`] on the machine that should be `name`.
     pub fn parse(name: &str, text: &str) -> Result<Self> {
         let all = |key: &'static str| {
             let values = text.lines().filter_map(move |line| line.strip_prefix(key)?.strip_prefix('='));

@@ -27,7 +27,7 @@ pub struct Survey<'a> {
     pub charts: Result<Charts, String>,
     pub storage: Result<Storage, String>,
     pub skipped: &'a [String],
-    pub at_once: usize,
+    pub max_unavailable: usize,
     pub no_way_back: bool,
     pub only_reversible: bool,
 }
@@ -66,7 +66,7 @@ impl Upgrade {
 #[derive(Debug)]
 pub struct Stage {
     pub changes: Vec<Change>,
-    pub at_once: usize,
+    pub max_unavailable: usize,
 }
 
 #[derive(Debug)]
@@ -74,7 +74,7 @@ pub struct Change {
     pub host: Host,
     pub from: String,
     pub to: System,
-    pub how: How,
+    pub strategy: Strategy,
     /// A server gets another minor version of k3s. Once that has written to etcd, the old one must not return.
     pub migrates: bool,
     pub charts: Vec<ChartChange>,
@@ -91,12 +91,12 @@ impl Change {
     }
 
     pub fn drains(&self) -> bool {
-        matches!(self.how, How::Reboot | How::NoWayBack)
+        matches!(self.strategy, Strategy::Reboot | Strategy::NoWayBack)
     }
 }
 
 #[derive(Debug)]
-pub enum How {
+pub enum Strategy {
     Switch,
     Reboot,
     /// A reboot with the new system as the default.
@@ -139,7 +139,7 @@ impl Survey<'_> {
             upgrade: self.upgrade(&changes),
             storage: self.storage.clone().unwrap_or_default(),
             unfinished_charts: charts.filter(|(_, it)| !it.has_succeeded).map(|(name, _)| name.clone()).collect(),
-            stages: stages(changes, self.at_once),
+            stages: stages(changes, self.max_unavailable),
             up_to_date,
             watched,
             servers: self.servers().cloned().collect(),
@@ -153,7 +153,7 @@ impl Survey<'_> {
     }
 
     fn founder(&self) -> Option<&String> {
-        self.servers().find(|name| self.hosts.iter().any(|host| host.founds && host.name == **name))
+        self.servers().find(|name| self.hosts.iter().any(|host| host.is_founder && host.name == **name))
     }
 
     fn is_up(&self, name: &str) -> bool {
@@ -162,7 +162,7 @@ impl Survey<'_> {
 
     /// The servers that are installed.
     fn servers(&self) -> impl Iterator<Item = &String> {
-        self.hosts.iter().filter(|host| host.serves && self.members.contains_key(&host.name)).map(|host| &host.name)
+        self.hosts.iter().filter(|host| host.is_server && self.members.contains_key(&host.name)).map(|host| &host.name)
     }
 
     fn machine(&self, name: &str) -> Result<&Machine, String> {
@@ -175,9 +175,9 @@ impl Survey<'_> {
             return Err("it has never registered in this cluster".into());
         }
         let machine = self.machine(&host.name)?;
-        let how = if let Some(trial) = machine.open_trial() {
+        let strategy = if let Some(trial) = machine.open_trial() {
             let baseline = Baseline::from_note(&trial.note).filter(|_| trial.system == to.path);
-            How::Continue(baseline.ok_or("another system is on trial: wait, or run `hatrack-trial back` there")?)
+            Strategy::Continue(baseline.ok_or("another system is on trial: wait, or run `hatrack-trial back` there")?)
         } else if !self.is_up(&host.name) {
             return Err("it is not Ready".into());
         } else if machine.system != machine.default && machine.trial.is_none() {
@@ -189,23 +189,23 @@ impl Survey<'_> {
         } else if machine.system == to.path {
             return Ok(None);
         } else if machine.boot_hash.as_ref() == Some(&to.boot_hash) {
-            How::Switch
+            Strategy::Switch
         } else if to.boots_once {
-            How::Reboot
+            Strategy::Reboot
         } else if self.no_way_back {
-            How::NoWayBack
+            Strategy::NoWayBack
         } else {
             return Err(
                 "it must reboot, and its boot loader cannot try a system once: allow that with --no-way-back".into()
             );
         };
-        let before = if let How::Continue(baseline) = &how { baseline.k3s } else { machine.k3s };
+        let before = if let Strategy::Continue(baseline) = &strategy { baseline.k3s } else { machine.k3s };
         let migrates = self.migrates(host, before, to.k3s.as_deref().and_then(minor))?;
         let (charts, awaited) = self.chart_changes(host, machine, to)?;
         let (from, stores) = (machine.system.clone(), self.stores(&host.name)?);
-        let change = Change { host: host.clone(), from, to: to.clone(), how, migrates, charts, awaited, stores };
+        let change = Change { host: host.clone(), from, to: to.clone(), strategy, migrates, charts, awaited, stores };
         // An open trial must be ended in any case.
-        if !matches!(change.how, How::Continue(_)) {
+        if !matches!(change.strategy, Strategy::Continue(_)) {
             self.check_lasting_effects(&change)?;
         }
         Ok(Some(change))
@@ -233,15 +233,16 @@ impl Survey<'_> {
 
 /// Open trials; servers, the founder first; one machine of each class, so that a bad driver meets only one, and the storage machines, which
 /// would block each other's drains; the rest. Raspberry Pis come last.
-fn stages(mut changes: Vec<Change>, at_once: usize) -> Vec<Stage> {
-    changes.sort_by_key(|change| !change.host.founds);
-    let mut stages = [usize::MAX, 1, 1, at_once, 1, at_once].map(|at_once| Stage { changes: Vec::new(), at_once });
+fn stages(mut changes: Vec<Change>, max_unavailable: usize) -> Vec<Stage> {
+    changes.sort_by_key(|change| !change.host.is_founder);
+    let mut stages = [usize::MAX, 1, 1, max_unavailable, 1, max_unavailable]
+        .map(|max_unavailable| Stage { changes: Vec::new(), max_unavailable });
     let [open, servers, first, rest, first_pi, other_pis] = &mut stages;
     let mut tried = BTreeSet::new();
     for change in changes {
-        let stage = match (&change.how, change.host.class) {
-            (How::Continue(_), _) => &mut *open,
-            _ if change.host.serves => servers,
+        let stage = match (&change.strategy, change.host.class) {
+            (Strategy::Continue(_), _) => &mut *open,
+            _ if change.host.is_server => servers,
             (_, Class::PiAiHat) if tried.insert(Class::PiAiHat) || change.stores => first_pi,
             (_, Class::PiAiHat) => other_pis,
             (_, class) if tried.insert(class) || change.stores => first,

@@ -1,4 +1,4 @@
-//! The real [`Site`]: machines over ssh, and their cluster.
+//! The real [`Backend`]: machines over ssh, and their cluster.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -7,9 +7,9 @@ use anyhow::{Context as _, Result, ensure};
 
 use super::charts::Charts;
 use super::lease::UpdateLease;
-use super::machine::{CHARTS, LOOK, Machine};
-use super::plan::{Change, How};
-use super::rollout::{Action, Outcome, Site, Timing};
+use super::machine::{CHARTS, Machine, PROBE};
+use super::plan::{Change, Strategy};
+use super::rollout::{Action, Backend, Timing, UpdateOutcome};
 use super::storage::Storage;
 use super::summary::in_words;
 use crate::cluster::{Cluster, Members};
@@ -17,7 +17,7 @@ use crate::flake::Host;
 use crate::process::{command, nix, output, ssh, within};
 use crate::terminal::Progress;
 
-const LOOK_TIME: Duration = Duration::from_mins(1);
+const PROBE_TIME: Duration = Duration::from_mins(1);
 
 /// Protects the copy from the garbage collector, from the moment that it is whole. `hatrack-trial keep` removes it.
 const GC_ROOT: &str = "/nix/var/nix/gcroots/hatrack-update";
@@ -43,7 +43,7 @@ impl Remote<'_> {
         let (name, address) = (&change.host.name, self.address(&change.host));
         self.progress.show(name, "copying the system");
         let root = ["ln", "--symbolic", "--force", "--no-dereference", &change.to.path, GC_ROOT];
-        self.on(&change.host, LOOK_TIME, &root).await.with_context(|| format!("cannot copy the system to {name}"))?;
+        self.on(&change.host, PROBE_TIME, &root).await.with_context(|| format!("cannot copy the system to {name}"))?;
         // `ssh://` takes what was built here. `ssh-ng://` would ask for signatures.
         let store =
             if address.contains(':') { format!("ssh://root@[{address}]") } else { format!("ssh://root@{address}") };
@@ -60,7 +60,7 @@ impl Remote<'_> {
     /// k3s ends with success even if it has saved nothing.
     async fn snapshot(&self, host: &Host, name: &str) -> Result<()> {
         let save = ["sh", "-c", "k3s etcd-snapshot save --name \"$1\" 2>&1 || true", "snapshot", name];
-        let said = self.on(host, self.timing.timeout + LOOK_TIME, &save).await?;
+        let said = self.on(host, self.timing.timeout + PROBE_TIME, &save).await?;
         let is_saved = said.lines().any(|line| line.contains(&format!("Snapshot {name}-")) && line.contains(" saved"));
         ensure!(is_saved, "k3s reports none: {}", said.lines().last().unwrap_or("it has said nothing"));
         Ok(())
@@ -71,17 +71,20 @@ impl Remote<'_> {
             let mut kubectl = command("kubectl");
             kubectl.args(["drain", name, "--ignore-daemonsets", "--delete-emptydir-data"]);
             kubectl.arg(format!("--timeout={}ms", self.timing.timeout.as_millis()));
-            within(self.timing.timeout + LOOK_TIME, output(&mut kubectl)).await?;
+            within(self.timing.timeout + PROBE_TIME, output(&mut kubectl)).await?;
         }
         Ok(())
     }
 }
 
-impl Site for Remote<'_> {
-    async fn look(&self, name: &str) -> Result<Machine> {
+impl Backend for Remote<'_> {
+    async fn probe(&self, name: &str) -> Result<Machine> {
         let host = self.hosts.iter().find(|host| host.name == name).context("the flake does not have it")?;
-        let role = if host.serves { "server" } else { "other" };
-        Machine::parse(name, &self.on(host, LOOK_TIME, &["sh", "-c", LOOK, "look", &host.agent, role, CHARTS]).await?)
+        let role = if host.is_server { "server" } else { "other" };
+        Machine::parse(
+            name,
+            &self.on(host, PROBE_TIME, &["sh", "-c", PROBE, "probe", &host.agent, role, CHARTS]).await?,
+        )
     }
 
     async fn members(&self) -> Result<Members> {
@@ -102,7 +105,7 @@ impl Site for Remote<'_> {
 
     async fn act(&self, change: &Change, action: Action<'_>) -> Result<()> {
         let Change { host, to, .. } = change;
-        let run = async |words: &[&str]| self.on(host, self.timing.timeout + LOOK_TIME, words).await.map(drop);
+        let run = async |words: &[&str]| self.on(host, self.timing.timeout + PROBE_TIME, words).await.map(drop);
         // That of the new system: the old one may have none.
         let trial = format!("{}/sw/bin/hatrack-trial", to.path);
         match action {
@@ -111,16 +114,23 @@ impl Site for Remote<'_> {
             Action::Drain => self.drain(&host.name).await,
             Action::Snapshot(name) => self.snapshot(host, name).await,
             Action::Begin(baseline) => {
-                let how = match change.how {
-                    How::Switch => "switch",
-                    How::NoWayBack => "no-way-back",
-                    How::Reboot | How::Continue(_) => "reboot",
+                let strategy = match change.strategy {
+                    Strategy::Switch => "switch",
+                    Strategy::NoWayBack => "no-way-back",
+                    Strategy::Reboot | Strategy::Continue(_) => "reboot",
                 };
-                run(&[&trial, "begin", &to.path, how, &self.timing.trial().as_secs().to_string(), &baseline.to_note()?])
-                    .await
+                run(&[
+                    &trial,
+                    "begin",
+                    &to.path,
+                    strategy,
+                    &self.timing.trial().as_secs().to_string(),
+                    &baseline.to_note()?,
+                ])
+                .await
             }
             Action::Keep => run(&[&trial, "keep", &to.path]).await,
-            Action::Back => run(&[&trial, "back"]).await,
+            Action::Rollback => run(&[&trial, "back"]).await,
         }
     }
 
@@ -128,7 +138,7 @@ impl Site for Remote<'_> {
         self.progress.show(name, doing);
     }
 
-    fn finish(&self, name: &str, outcome: &Outcome) {
+    fn finish(&self, name: &str, outcome: &UpdateOutcome) {
         self.progress.finish(name, in_words(outcome));
     }
 }

@@ -1,4 +1,4 @@
-//! Carries a plan out. It reaches the world only through a [`Site`], so that the simulation runs this very code.
+//! Carries a plan out. It reaches the world only through a [`Backend`], so that the simulation runs this very code.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 use super::baseline::Baseline;
 use super::charts::Charts;
 use super::machine::Machine;
-use super::plan::{Change, How, Plan};
+use super::plan::{Change, Plan, Strategy};
 use super::storage::Storage;
 use crate::cluster::{Member, Members};
 use crate::process::{Failed, was_refused};
@@ -22,8 +22,8 @@ use crate::process::{Failed, was_refused};
 pub const BUSY: i32 = 75;
 
 /// The machines, their cluster and the person who watches.
-pub trait Site {
-    async fn look(&self, name: &str) -> Result<Machine>;
+pub trait Backend {
+    async fn probe(&self, name: &str) -> Result<Machine>;
     async fn members(&self) -> Result<Members>;
     async fn charts(&self) -> Result<Charts>;
     async fn storage(&self) -> Result<Storage>;
@@ -31,7 +31,7 @@ pub trait Site {
     async fn hold_lease(&self) -> Result<()>;
     async fn act(&self, change: &Change, action: Action<'_>) -> Result<()>;
     fn show(&self, name: &str, doing: &str);
-    fn finish(&self, name: &str, outcome: &Outcome);
+    fn finish(&self, name: &str, outcome: &UpdateOutcome);
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -41,7 +41,7 @@ pub enum Action<'a> {
     Snapshot(&'a str),
     Begin(&'a Baseline),
     Keep,
-    Back,
+    Rollback,
     Uncordon,
 }
 
@@ -69,7 +69,7 @@ impl Timing {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Left {
+pub enum FinalSystem {
     Untouched,
     New,
     Old,
@@ -77,14 +77,14 @@ pub enum Left {
 }
 
 #[derive(Debug)]
-pub struct Outcome {
-    pub left: Left,
+pub struct UpdateOutcome {
+    pub final_system: FinalSystem,
     pub problem: Option<String>,
     pub may_be_cordoned: bool,
 }
 
 pub struct Rollout<'a, S> {
-    site: &'a S,
+    backend: &'a S,
     plan: &'a Plan,
     timing: Timing,
     interrupted: watch::Receiver<bool>,
@@ -93,35 +93,35 @@ pub struct Rollout<'a, S> {
     away: RefCell<BTreeSet<&'a str>>,
 }
 
-impl<'a, S: Site> Rollout<'a, S> {
-    pub fn new(site: &'a S, plan: &'a Plan, timing: Timing, interrupted: watch::Receiver<bool>) -> Self {
-        let open = plan.changes().filter(|change| matches!(change.how, How::Continue(_)));
+impl<'a, S: Backend> Rollout<'a, S> {
+    pub fn new(backend: &'a S, plan: &'a Plan, timing: Timing, interrupted: watch::Receiver<bool>) -> Self {
+        let open = plan.changes().filter(|change| matches!(change.strategy, Strategy::Continue(_)));
         let away = RefCell::new(open.map(|change| change.host.name.as_str()).collect());
-        Self { site, plan, timing, interrupted, has_failed: Cell::new(false), away }
+        Self { backend, plan, timing, interrupted, has_failed: Cell::new(false), away }
     }
 
     /// The outcome of each machine whose turn has come.
-    pub async fn run(&self) -> BTreeMap<&'a str, Outcome> {
+    pub async fn run(&self) -> BTreeMap<&'a str, UpdateOutcome> {
         let mut outcomes = BTreeMap::new();
         for stage in &self.plan.stages {
             let due = stage.changes.iter().take_while(|_| !self.has_failed.get());
             let updates = stream::iter(due).map(async |change| (change.host.name.as_str(), self.update(change).await));
-            outcomes.extend(updates.buffer_unordered(stage.at_once).collect::<Vec<_>>().await);
+            outcomes.extend(updates.buffer_unordered(stage.max_unavailable).collect::<Vec<_>>().await);
         }
         outcomes
     }
 
-    async fn update(&self, change: &'a Change) -> Outcome {
+    async fn update(&self, change: &'a Change) -> UpdateOutcome {
         let name = change.host.name.as_str();
-        let (left, result) = match self.attempt(self.prepare(change)).await {
-            Err(error) if !matches!(change.how, How::Continue(_)) => (Left::Untouched, Err(error)),
+        let (final_system, result) = match self.attempt(self.prepare(change)).await {
+            Err(error) if !matches!(change.strategy, Strategy::Continue(_)) => (FinalSystem::Untouched, Err(error)),
             prepared => match self.attempt(async { self.try_system(change, prepared?).await }).await {
-                Ok(()) => (Left::New, Ok(())),
-                Err(error) => (self.take_back(change, &error).await, Err(error)),
+                Ok(()) => (FinalSystem::New, Ok(())),
+                Err(error) => (self.roll_back(change, &error).await, Err(error)),
             },
         };
         let was_away = self.away.borrow().contains(name);
-        let uncordon = self.retry(name, || self.site.act(change, Action::Uncordon));
+        let uncordon = self.retry(name, || self.backend.act(change, Action::Uncordon));
         let uncordoned = if was_away { uncordon.await.context("cannot uncordon it") } else { Ok(()) };
         let may_be_cordoned = uncordoned.is_err();
         // The job of a chart may need this very machine, so it is awaited after the uncordon.
@@ -135,8 +135,8 @@ impl<'a, S: Site> Rollout<'a, S> {
         } else {
             self.away.borrow_mut().remove(name);
         }
-        let outcome = Outcome { left, problem, may_be_cordoned };
-        self.site.finish(name, &outcome);
+        let outcome = UpdateOutcome { final_system, problem, may_be_cordoned };
+        self.backend.finish(name, &outcome);
         outcome
     }
 
@@ -163,7 +163,7 @@ impl<'a, S: Site> Rollout<'a, S> {
         let end = Instant::now() + limit;
         loop {
             match step().await {
-                Err(error) if Instant::now() < end => self.site.show(name, &format!("waiting: {}", reason(&error))),
+                Err(error) if Instant::now() < end => self.backend.show(name, &format!("waiting: {}", reason(&error))),
                 result => return result,
             }
             sleep(self.timing.poll()).await;
@@ -172,40 +172,41 @@ impl<'a, S: Site> Rollout<'a, S> {
 
     async fn prepare(&self, change: &'a Change) -> Result<Baseline> {
         let name = change.host.name.as_str();
-        if let How::Continue(baseline) = &change.how {
+        if let Strategy::Continue(baseline) = &change.strategy {
             return Ok(baseline.clone());
         }
         let previous = self.plan.changes().take_while(|earlier| earlier.host.name != name).last();
-        if let Some(Change { host, .. }) = previous.filter(|previous| previous.host.serves) {
-            self.site.show(name, &format!("pausing {} s after the server {}", self.timing.pause.as_secs(), host.name));
+        if let Some(Change { host, .. }) = previous.filter(|previous| previous.host.is_server) {
+            self.backend
+                .show(name, &format!("pausing {} s after the server {}", self.timing.pause.as_secs(), host.name));
             sleep(self.timing.pause).await;
         }
         if change.stores {
             self.await_volumes(change).await?;
         }
-        let mut baseline = self.clearance(change).await?;
+        let mut baseline = self.preflight(change).await?;
         baseline.awaited = Some(change.awaited.keys().cloned().collect());
         // Before the cordon, which a restore would bring back.
         if change.stays() {
-            self.site.show(name, "saving a snapshot of etcd");
+            self.backend.show(name, "saving a snapshot of etcd");
             let snapshot = self.plan.snapshot_of(change);
-            self.site.act(change, Action::Snapshot(&snapshot)).await.context("cannot save a snapshot of etcd")?;
+            self.backend.act(change, Action::Snapshot(&snapshot)).await.context("cannot save a snapshot of etcd")?;
         }
         self.away.borrow_mut().insert(name);
         if change.drains() {
-            self.site.show(name, "draining");
-            self.retry(name, || self.site.act(change, Action::Cordon)).await.context("cannot cordon it")?;
-            self.site.act(change, Action::Drain).await.context("the drain did not end")?;
+            self.backend.show(name, "draining");
+            self.retry(name, || self.backend.act(change, Action::Cordon)).await.context("cannot cordon it")?;
+            self.backend.act(change, Action::Drain).await.context("the drain did not end")?;
         }
         // Minutes may have passed, and an operation may have rebooted it.
-        baseline.boot = self.clearance(change).await?.boot;
+        baseline.boot = self.preflight(change).await?.boot;
         Ok(baseline)
     }
 
     async fn await_volumes(&self, change: &Change) -> Result<()> {
         let (name, limit) = (&change.host.name, self.timing.rebuild);
         let check = async || {
-            let (storage, members) = (self.site.storage().await?, self.site.members().await?);
+            let (storage, members) = (self.backend.storage().await?, self.backend.members().await?);
             storage.can_spare(name, change.drains(), &self.plan.storage, &members)
         };
         let spared = self.retry_for(limit, name, check).await;
@@ -213,11 +214,11 @@ impl<'a, S: Site> Rollout<'a, S> {
     }
 
     async fn await_charts(&self, change: &Change) -> Result<()> {
-        self.retry(&change.host.name, async || self.site.charts().await?.check_done(&change.awaited)).await
+        self.retry(&change.host.name, async || self.backend.charts().await?.check_done(&change.awaited)).await
     }
 
     /// Waits until the cluster can spare the machine.
-    async fn clearance(&self, change: &Change) -> Result<Baseline> {
+    async fn preflight(&self, change: &Change) -> Result<Baseline> {
         let check = async || if self.has_failed.get() { Ok(None) } else { self.can_spare(change).await.map(Some) };
         let baseline = self.retry(&change.host.name, check).await?;
         baseline.filter(|_| !self.has_failed.get()).context("another machine has failed")
@@ -225,19 +226,20 @@ impl<'a, S: Site> Rollout<'a, S> {
 
     async fn can_spare(&self, change: &Change) -> Result<Baseline> {
         let name = &change.host.name;
-        self.site.hold_lease().await?;
-        let machine = self.site.look(name).await?;
+        self.backend.hold_lease().await?;
+        let machine = self.backend.probe(name).await?;
         ensure!(machine.system == change.from && machine.open_trial().is_none(), "somebody else has changed it");
         is_idle("it", &machine)?;
-        let members = self.site.members().await?;
+        let members = self.backend.members().await?;
         self.nobody_is_lost(&members)?;
-        if change.host.serves {
+        if change.host.is_server {
             for (server, member) in members.iter().filter(|(_, member)| member.is_control_plane) {
                 ensure!(member.is_up(), "the server {server} is not Ready");
             }
             // Ready lags behind by most of a minute.
             for server in &self.plan.servers {
-                let seen = self.site.look(server).await.with_context(|| format!("cannot check the server {server}"))?;
+                let seen =
+                    self.backend.probe(server).await.with_context(|| format!("cannot check the server {server}"))?;
                 ensure!(
                     seen.is_serving && seen.open_trial().is_none(),
                     "the server {server} is not ready, or on trial"
@@ -261,27 +263,27 @@ impl<'a, S: Site> Rollout<'a, S> {
 
     async fn try_system(&self, change: &Change, mut baseline: Baseline) -> Result<()> {
         let name = &change.host.name;
-        if !matches!(change.how, How::Continue(_)) {
+        if !matches!(change.strategy, Strategy::Continue(_)) {
             self.begin(change, &mut baseline).await.context("the new system did not start")?;
         }
         self.judge(change, &baseline).await?;
-        self.site.show(name, "making it the boot default");
-        self.retry(name, || self.site.act(change, Action::Keep)).await.context("cannot keep the new system")
+        self.backend.show(name, "making it the boot default");
+        self.retry(name, || self.backend.act(change, Action::Keep)).await.context("cannot keep the new system")
     }
 
-    /// An operation may have taken the lock of the machine since the last look.
+    /// An operation may have taken the lock of the machine since the last probe.
     async fn begin(&self, change: &Change, baseline: &mut Baseline) -> Result<()> {
         let end = Instant::now() + self.timing.timeout;
         loop {
-            self.site.show(&change.host.name, "starting the new system");
-            // A switch or a reboot may cut the connection. The next look tells what has happened.
-            let refusal = self.site.act(change, Action::Begin(baseline)).await.err().filter(was_refused);
+            self.backend.show(&change.host.name, "starting the new system");
+            // A switch or a reboot may cut the connection. The next probe tells what has happened.
+            let refusal = self.backend.act(change, Action::Begin(baseline)).await.err().filter(was_refused);
             let Some(error) = refusal else { return Ok(()) };
             if !matches!(error.downcast_ref(), Some(Failed { status: Some(BUSY), .. })) || Instant::now() >= end {
                 return Err(error);
             }
             sleep(self.timing.poll()).await;
-            baseline.boot = self.clearance(change).await?.boot;
+            baseline.boot = self.preflight(change).await?.boot;
         }
     }
 
@@ -291,7 +293,7 @@ impl<'a, S: Site> Rollout<'a, S> {
         let end = Instant::now() + self.timing.timeout + self.timing.settle;
         let mut good_since = None;
         loop {
-            let machine = self.site.look(name).await.context("no answer over ssh");
+            let machine = self.backend.probe(name).await.context("no answer over ssh");
             if machine.as_ref().is_ok_and(|it| it.boot != baseline.boot && it.system != change.to.path) {
                 bail!("it has restarted into the old system");
             }
@@ -306,7 +308,7 @@ impl<'a, S: Site> Rollout<'a, S> {
                 }
             };
             match verdict {
-                Err(error) if Instant::now() < end => self.site.show(name, &format!("on trial: {}", reason(&error))),
+                Err(error) if Instant::now() < end => self.backend.show(name, &format!("on trial: {}", reason(&error))),
                 verdict => return verdict,
             }
             sleep(self.timing.poll()).await;
@@ -317,9 +319,9 @@ impl<'a, S: Site> Rollout<'a, S> {
         let has_begun = machine.trial.as_ref().is_none_or(|trial| trial.has_begun);
         ensure!(machine.system == change.to.path && has_begun, "the new system has not started");
         if has_migrated(change, machine) {
-            self.site.act(change, Action::Keep).await?;
+            self.backend.act(change, Action::Keep).await?;
         }
-        let members = self.site.members().await?;
+        let members = self.backend.members().await?;
         baseline.compare(machine, member(&members, &change.host.name)?)?;
         self.nobody_is_lost(&members)?;
         Ok(members)
@@ -339,21 +341,24 @@ impl<'a, S: Site> Rollout<'a, S> {
     }
 
     /// Ends the trial. A machine that does not answer is awaited until its own timer has brought it back.
-    async fn take_back(&self, change: &Change, why: &anyhow::Error) -> Left {
+    async fn roll_back(&self, change: &Change, why: &anyhow::Error) -> FinalSystem {
         let name = &change.host.name;
-        self.site.show(name, &format!("going back: {}", reason(why)));
+        self.backend.show(name, &format!("going back: {}", reason(why)));
         let end = Instant::now() + self.timing.trial() + self.timing.timeout;
         while Instant::now() < end {
             // An interrupted `begin` has stored its trial by then.
             sleep(self.timing.poll()).await;
-            let Ok(machine) = self.site.look(name).await else { continue };
+            let Ok(machine) = self.backend.probe(name).await else { continue };
             if machine.trial.is_none() {
-                return if machine.system == change.to.path { Left::New } else { Left::Old };
+                return if machine.system == change.to.path { FinalSystem::New } else { FinalSystem::Old };
             }
-            // The next look tells whether it has worked.
-            _ = self.site.act(change, if has_migrated(change, &machine) { Action::Keep } else { Action::Back }).await;
+            // The next probe tells whether it has worked.
+            _ = self
+                .backend
+                .act(change, if has_migrated(change, &machine) { Action::Keep } else { Action::Rollback })
+                .await;
         }
-        Left::Unknown
+        FinalSystem::Unknown
     }
 }
 

@@ -13,7 +13,7 @@ use tokio::time::sleep;
 use self::world::{Fault, Flaw, TIMING, World, longhorn};
 use super::machine::{Machine, Trial};
 use super::plan::{Plan, Survey};
-use super::rollout::{Left, Outcome, Rollout, Site as _};
+use super::rollout::{Backend as _, FinalSystem, Rollout, UpdateOutcome};
 use crate::flake::{Host, System};
 
 const FAULTS: [Fault; 9] = [
@@ -51,7 +51,7 @@ const SERVER: &str = "control-plane";
 struct Fleet {
     hosts: Vec<Host>,
     systems: BTreeMap<String, System>,
-    at_once: usize,
+    max_unavailable: usize,
     flaw: Option<(String, Flaw)>,
     /// The machines with a replica of the volume.
     stores: &'static str,
@@ -64,7 +64,7 @@ impl Fleet {
                 "disks": [], "macAddresses": [], "sshKeys": []})
         };
         let mut hosts: Vec<Host> = serde_json::from_value(('a'..).zip(classes).map(host).collect()).unwrap();
-        hosts.iter_mut().rfind(|host| host.serves).unwrap().founds = true;
+        hosts.iter_mut().rfind(|host| host.is_server).unwrap().is_founder = true;
         for host in &mut hosts {
             host.attribute.clone_from(&host.name);
         }
@@ -80,7 +80,7 @@ impl Fleet {
         Self {
             systems: hosts.iter().map(|host| (host.name.clone(), system.clone())).collect(),
             hosts,
-            at_once: 2,
+            max_unavailable: 2,
             flaw: None,
             stores: "",
         }
@@ -101,13 +101,13 @@ impl Fleet {
             (0..random.usize(1..=5)).map(|_| random.choice(["worker", "worker", "worker", "pi-ai-hat"]).unwrap()),
         );
         random.shuffle(&mut classes);
-        let mut fleet = Self { at_once: random.usize(1..=3), ..Self::of(&classes) };
+        let mut fleet = Self { max_unavailable: random.usize(1..=3), ..Self::of(&classes) };
         let k3s = random.choice(["1.35.1", "1.35.1", "1.36.0"]);
         for system in fleet.systems.values_mut() {
             system.boot_hash = random.choice(["old", "new"]).unwrap().into();
         }
         let (host, (flaw, _)) = (random.choice(&fleet.hosts).unwrap(), random.choice(FLAWS).unwrap());
-        fleet.flaw = (random.bool() && (host.serves || flaw != Flaw::NoApi)).then(|| (host.name.clone(), flaw));
+        fleet.flaw = (random.bool() && (host.is_server || flaw != Flaw::NoApi)).then(|| (host.name.clone(), flaw));
         fleet.stores = random.choice(["", "ab"]).unwrap();
         fleet.with(k3s.unwrap(), random.choice(["1.12.0", "1.12.0", "1.13.0"]).unwrap())
     }
@@ -126,7 +126,7 @@ impl Fleet {
     async fn survey(&self, world: &World) -> Survey<'_> {
         let mut machines = BTreeMap::new();
         for host in &self.hosts {
-            machines.insert(host.name.clone(), world.look(&host.name).await.map_err(|error| error.to_string()));
+            machines.insert(host.name.clone(), world.probe(&host.name).await.map_err(|error| error.to_string()));
         }
         let (systems, members) = (self.systems.clone(), world.members().await.unwrap_or_default());
         Survey {
@@ -138,7 +138,7 @@ impl Fleet {
             storage: world.storage().await.map_err(|error| error.to_string()),
             only_reversible: false,
             skipped: &[],
-            at_once: self.at_once,
+            max_unavailable: self.max_unavailable,
             no_way_back: false,
         }
     }
@@ -161,7 +161,7 @@ impl Fleet {
             self.go_on(&world).await;
             return steps;
         };
-        assert!(world.most_on_trial.get() <= self.at_once);
+        assert!(world.most_on_trial.get() <= self.max_unavailable);
         assert!(
             fault.is_some_and(|(_, fault)| fault != Fault::Operation)
                 || self.flaw.is_some() == outcomes.values().any(|it| it.problem.is_some()),
@@ -172,10 +172,10 @@ impl Fleet {
             let is_excused = !world.has_api() && outcome.is_some_and(|it| it.may_be_cordoned);
             assert!(!computer.is_cordoned || is_excused, "{name} is left cordoned");
             assert_eq!(machine.system, machine.default, "{name} is left on trial");
-            match outcome.map_or(Left::Untouched, |it| it.left) {
-                Left::New => assert_eq!(machine.system, "new"),
-                Left::Old | Left::Untouched => assert_eq!(machine.system, "old"),
-                Left::Unknown => assert!(matches!(fault, Some((_, Fault::ServerDies))), "{name} was given up"),
+            match outcome.map_or(FinalSystem::Untouched, |it| it.final_system) {
+                FinalSystem::New => assert_eq!(machine.system, "new"),
+                FinalSystem::Old | FinalSystem::Untouched => assert_eq!(machine.system, "old"),
+                FinalSystem::Unknown => assert!(matches!(fault, Some((_, Fault::ServerDies))), "{name} was given up"),
             }
         }
         steps
@@ -201,7 +201,7 @@ impl Fleet {
     }
 }
 
-async fn roll<'a>(world: &'a World, plan: &'a Plan) -> BTreeMap<&'a str, Outcome> {
+async fn roll<'a>(world: &'a World, plan: &'a Plan) -> BTreeMap<&'a str, UpdateOutcome> {
     Rollout::new(world, plan, TIMING, world.interrupt.subscribe()).run().await
 }
 
@@ -244,8 +244,8 @@ async fn each_flaw_of_a_new_system_is_named_and_brings_the_old_one_back() {
         let world = fleet.world();
         let plan = fleet.survey(&world).await.plan().unwrap();
         let outcomes = roll(&world, &plan).await;
-        let told: Vec<_> = outcomes.values().map(|it| (it.left, it.problem.as_deref())).collect();
-        assert_eq!(told, [(Left::New, None), (Left::Old, Some(words)), (Left::New, None)]);
+        let told: Vec<_> = outcomes.values().map(|it| (it.final_system, it.problem.as_deref())).collect();
+        assert_eq!(told, [(FinalSystem::New, None), (FinalSystem::Old, Some(words)), (FinalSystem::New, None)]);
     }
 }
 
@@ -255,7 +255,7 @@ async fn a_run_that_has_lost_its_lease_begins_nothing() {
     let world = fleet.world();
     world.fault.set(Some((0, Fault::LeaseTaken)));
     let plan = fleet.survey(&world).await.plan().unwrap();
-    assert_eq!(roll(&world, &plan).await["a"].left, Left::Untouched);
+    assert_eq!(roll(&world, &plan).await["a"].final_system, FinalSystem::Untouched);
 }
 
 #[tokio::test(start_paused = true)]

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::baseline::joined;
 use super::charts::ChartChange;
-use super::plan::{Change, How, Plan};
-use super::rollout::{Left, Outcome};
+use super::plan::{Change, Plan, Strategy};
+use super::rollout::{FinalSystem, UpdateOutcome};
 use crate::cluster::Members;
 use crate::flake::Host;
 use crate::terminal::{count, list, say};
@@ -15,7 +15,7 @@ pub fn show_plan(plan: &Plan, members: &Members) {
         say(format!("Up to date: {}", joined(&plan.up_to_date)));
     }
     for (number, stage) in (1..).zip(&plan.stages) {
-        say(format!("{number}. {} at a time", count(stage.at_once.min(stage.changes.len()), "machine")));
+        say(format!("{number}. {} at a time", count(stage.max_unavailable.min(stage.changes.len()), "machine")));
         list(
             &stage
                 .changes
@@ -24,7 +24,7 @@ pub fn show_plan(plan: &Plan, members: &Members) {
                 .collect::<Vec<_>>(),
         );
     }
-    if plan.servers.len() < 3 && plan.changes().any(|change| change.host.serves) {
+    if plan.servers.len() < 3 && plan.changes().any(|change| change.host.is_server) {
         say(format!(
             "With {}, the API is away while one restarts. That can take minutes.",
             count(plan.servers.len(), "server")
@@ -53,7 +53,7 @@ pub fn lasting_effects(plan: &Plan) -> Vec<String> {
         }
         None => format!("the chart {name} {to}: it stays installed"),
     });
-    let pis = plan.changes().filter(|change| change.to.has_firmware && matches!(change.how, How::NoWayBack));
+    let pis = plan.changes().filter(|change| change.to.has_firmware && matches!(change.strategy, Strategy::NoWayBack));
     let pis = Some(joined(pis.map(|change| &change.host.name))).filter(|names| !names.is_empty());
     let firmware = pis.map(|names| format!("the firmware of {names}: if it does not boot, write the card again"));
     let mut seen = BTreeSet::new();
@@ -61,39 +61,40 @@ pub fn lasting_effects(plan: &Plan) -> Vec<String> {
 }
 
 fn effects(plan: &Plan, change: &Change, members: &Members) -> String {
-    let (how, reboots) = match change.how {
-        How::Switch => ("switches without a reboot", false),
-        How::Reboot => ("reboots", true),
-        How::NoWayBack => ("reboots, and needs a hand if the new system does not boot", true),
-        How::Continue(_) => ("continues its trial", false),
+    let (strategy, reboots) = match change.strategy {
+        Strategy::Switch => ("switches without a reboot", false),
+        Strategy::Reboot => ("reboots", true),
+        Strategy::NoWayBack => ("reboots, and needs a hand if the new system does not boot", true),
+        Strategy::Continue(_) => ("continues its trial", false),
     };
     let hats: BTreeSet<_> =
         members.get(&change.host.name).into_iter().flat_map(|it| &it.hats).map(|hat| &hat.name).collect();
     let waits = plan.storage.can_spare(&change.host.name, reboots, &plan.storage, members).err();
-    let waits = waits.filter(|_| !matches!(change.how, How::Continue(_)));
+    let waits = waits.filter(|_| !matches!(change.strategy, Strategy::Continue(_)));
     let effects = [
-        Some(how.to_owned()),
+        Some(strategy.to_owned()),
         (reboots && !hats.is_empty()).then(|| format!("interrupts {}", joined(hats))),
-        (change.to.has_firmware && matches!(change.how, How::NoWayBack)).then(|| "rewrites its firmware".to_owned()),
+        (change.to.has_firmware && matches!(change.strategy, Strategy::NoWayBack))
+            .then(|| "rewrites its firmware".to_owned()),
         change.stays().then(|| "is kept as soon as its API server answers".to_owned()),
         waits.map(|why| format!("waits for Longhorn: {why}")),
     ];
     effects.into_iter().flatten().collect::<Vec<_>>().join("; ")
 }
 
-pub fn in_words(outcome: &Outcome) -> String {
+pub fn in_words(outcome: &UpdateOutcome) -> String {
     let Some(problem) = &outcome.problem else { return "updated".to_owned() };
-    let left = match outcome.left {
-        Left::Untouched => "not changed",
-        Left::New => "on the new system, with a problem",
-        Left::Old => "back on the old system",
-        Left::Unknown => "has not come back",
+    let final_system = match outcome.final_system {
+        FinalSystem::Untouched => "not changed",
+        FinalSystem::New => "on the new system, with a problem",
+        FinalSystem::Old => "back on the old system",
+        FinalSystem::Unknown => "has not come back",
     };
-    format!("{left}: {problem}")
+    format!("{final_system}: {problem}")
 }
 
 /// Returns whether every machine was updated.
-pub fn show_result(plan: &Plan, outcomes: &BTreeMap<&str, Outcome>, address: impl Fn(&Host) -> String) -> bool {
+pub fn show_result(plan: &Plan, outcomes: &BTreeMap<&str, UpdateOutcome>, address: impl Fn(&Host) -> String) -> bool {
     let updated = outcomes.values().filter(|outcome| outcome.problem.is_none()).count();
     let names: Vec<_> = plan.changes().map(|change| change.host.name.as_str()).collect();
     say("");
@@ -117,15 +118,17 @@ pub fn show_result(plan: &Plan, outcomes: &BTreeMap<&str, Outcome>, address: imp
     false
 }
 
-fn advise(change: &Change, outcome: &Outcome, ssh: &str) {
+fn advise(change: &Change, outcome: &UpdateOutcome, ssh: &str) {
     let name = &change.host.name;
-    match (outcome.left, &change.how) {
-        (Left::Untouched, _) => {}
-        (Left::Unknown, How::NoWayBack) => say(format!("Choose the older generation in the boot menu of {name}.")),
-        (Left::Unknown, _) => {
+    match (outcome.final_system, &change.strategy) {
+        (FinalSystem::Untouched, _) => {}
+        (FinalSystem::Unknown, Strategy::NoWayBack) => {
+            say(format!("Choose the older generation in the boot menu of {name}."));
+        }
+        (FinalSystem::Unknown, _) => {
             say(format!("A restart boots the default system of {name}: nix run .#power -- cycle {name}"));
         }
-        (Left::Old | Left::New, _) => say(format!("The log of {name}: {ssh} journalctl --since -1h")),
+        (FinalSystem::Old | FinalSystem::New, _) => say(format!("The log of {name}: {ssh} journalctl --since -1h")),
     }
     if outcome.may_be_cordoned {
         say(format!("{name} may still be cordoned: nix run .#update -- --uncordon"));
@@ -133,22 +136,24 @@ fn advise(change: &Change, outcome: &Outcome, ssh: &str) {
 }
 
 /// What a failed run leaves of the changes that do not go back.
-pub fn aftermath(plan: &Plan, outcomes: &BTreeMap<&str, Outcome>) -> Vec<String> {
-    let left = |change: &Change| outcomes.get(change.host.name.as_str()).map_or(Left::Untouched, |it| it.left);
+pub fn aftermath(plan: &Plan, outcomes: &BTreeMap<&str, UpdateOutcome>) -> Vec<String> {
+    let final_system =
+        |change: &Change| outcomes.get(change.host.name.as_str()).map_or(FinalSystem::Untouched, |it| it.final_system);
     let mut lines = Vec::new();
     let migrating = || plan.changes().filter(|change| change.migrates);
     let has_failed = |change: &Change| outcomes.get(change.host.name.as_str()).is_some_and(|it| it.problem.is_some());
     if let Some(upgrade) = &plan.upgrade
         && migrating().any(has_failed)
-        && (upgrade.has_begun || migrating().any(|change| left(change) != Left::Untouched))
+        && (upgrade.has_begun || migrating().any(|change| final_system(change) != FinalSystem::Untouched))
     {
         let (founder, old) = (&upgrade.founder, upgrade.to.saturating_sub(1));
         lines.push(format!("To return all servers to k3s 1.{old}, restore the snapshot of the founder {founder}:"));
         lines.push(format!("  nix run .#restore -- --snapshot {} --k3s 1.{old}", upgrade.snapshot()));
     }
     let with_charts = || plan.changes().filter(|change| change.charts.iter().any(|chart| chart.from.is_some()));
-    let behind = joined(with_charts().filter(|change| left(change) != Left::New).map(|change| &change.host.name));
-    if !behind.is_empty() && with_charts().any(|change| left(change) != Left::Untouched) {
+    let behind =
+        joined(with_charts().filter(|change| final_system(change) != FinalSystem::New).map(|change| &change.host.name));
+    if !behind.is_empty() && with_charts().any(|change| final_system(change) != FinalSystem::Untouched) {
         lines.push(format!("The old charts return whenever k3s starts on {behind}. Update all servers soon."));
     }
     lines

@@ -5,9 +5,24 @@ use hatrack_fixtures::released::{self, Release, must_have};
 
 use crate::scripts::{install, moved};
 
+const FLEET: &str = env!("CARGO_BIN_EXE_hatrack-fleet");
+
 #[test]
 fn commands_and_flags_of_the_releases_still_exist() {
-    must_have("hatrack-fleet.txt", &released::usage(env!("CARGO_BIN_EXE_hatrack-fleet").as_ref()));
+    let aliases = [("update --at-once=1", "update --max-unavailable=1")];
+    must_have("hatrack-fleet.txt", &released::usage_with_aliases(FLEET.as_ref(), &aliases));
+}
+
+#[test]
+#[should_panic = "`update --at-twice=1 --help` is refused"]
+fn spelling_that_the_program_refuses_is_no_alias() {
+    released::usage_with_aliases(FLEET.as_ref(), &[("update --at-twice=1", "update --max-unavailable=1")]);
+}
+
+#[tokio::test]
+async fn at_once_is_the_same_flag_as_max_unavailable() {
+    let desk = crate::desk();
+    desk.fleet("update --at-once 0").ends(2, "invalid value '0' for '--max-unavailable <NUMBER>'").await;
 }
 
 /// A machine in a folder that has rebooted into `system` during the trial of a release. It has today's `hatrack-trial`, with all paths moved

@@ -1,4 +1,4 @@
-//! `hatrack-trial`, the operations and the updater's look, on a machine in a folder. `tests/machine` runs them under systemd.
+//! `hatrack-trial`, the operations and the updater's probe, on a machine in a folder. `tests/machine` runs them under systemd.
 
 use hatrack_fake_fleet::{Desk, Run};
 use hatrack_fixtures::is_root;
@@ -36,7 +36,7 @@ async fn server() -> Desk {
     for (program, source) in [
         ("hatrack-trial", "modules/fleet/trial.sh"),
         ("hatrack-charts", "crates/fleet/src/update/charts.sh"),
-        ("look", "crates/fleet/src/update/look.sh"),
+        ("probe", "crates/fleet/src/update/probe.sh"),
         ("hatrack-operation", "modules/repair/operation.sh"),
         ("rollback.sh", "modules/repair/operations/rollback.sh"),
     ] {
@@ -197,7 +197,7 @@ async fn trial_and_operation_exclude_each_other() {
 
     // An operation of an older system, its reboot, and a restore.
     says(&desk, &format!("touch units/hatrack-op-restart@k3s.service; {BEGIN}"), 75, "hatrack-op-restart@k3s").await;
-    says(&desk, "look agent other", 0, "operation=hatrack-op-restart@k3s.service\n").await;
+    says(&desk, "probe agent other", 0, "operation=hatrack-op-restart@k3s.service\n").await;
     says(&desk, &format!("rm units/*; echo stopping >state; {BEGIN}"), 75, "shuts down").await;
     desk.write("etc/systemd/system.control/k3s.service.d/hatrack-restore.conf", "");
     says(&desk, &format!("echo running >state; {BEGIN}"), 2, "a restore of etcd has begun").await;
@@ -209,14 +209,14 @@ async fn trial_and_operation_exclude_each_other() {
 }
 
 #[tokio::test]
-async fn look_tells_the_charts_of_the_system_that_may_return() {
+async fn probe_tells_the_charts_of_the_system_that_may_return() {
     let desk = server().await;
-    let look = r#"look agent server "$(<bin/hatrack-charts)""#;
+    let probe = r#"probe agent server "$(<bin/hatrack-charts)""#;
     desk.shell(&format!("{RELEASED}; hatrack-trial rollback; echo longhorn 1.13.0 >../new/hatrack-charts")).await;
-    says(&desk, look, 0, "chart=longhorn 1.12.0\ncharts=read").await;
-    says(&desk, &format!("{BEGIN}; {look}"), 0, "chart=longhorn 1.12.0\ncharts=read").await;
-    says(&desk, &format!("hatrack-trial keep; {look}"), 0, "chart=longhorn 1.13.0\ncharts=read").await;
-    let said = says(&desk, &format!("rm -r nix/store/new/etc; {look}"), 0, "").await;
+    says(&desk, probe, 0, "chart=longhorn 1.12.0\ncharts=read").await;
+    says(&desk, &format!("{BEGIN}; {probe}"), 0, "chart=longhorn 1.12.0\ncharts=read").await;
+    says(&desk, &format!("hatrack-trial keep; {probe}"), 0, "chart=longhorn 1.13.0\ncharts=read").await;
+    let said = says(&desk, &format!("rm -r nix/store/new/etc; {probe}"), 0, "").await;
     assert!(!said.contains("charts=read"), "{said}");
 }
 

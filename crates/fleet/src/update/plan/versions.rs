@@ -20,7 +20,7 @@ impl Survey<'_> {
     /// Applies the version skew policy of Kubernetes to a machine by itself. Returns whether a server gets the next minor version.
     pub(super) fn migrates(&self, host: &Host, before: Option<u32>, after: Option<u32>) -> Result<bool, String> {
         let Some(after) = after else { return Ok(false) };
-        if host.serves {
+        if host.is_server {
             let before = before.ok_or("it does not tell its version of k3s")?;
             if !(before..=before.saturating_add(1)).contains(&after) {
                 return Err(format!(
@@ -70,7 +70,7 @@ impl Survey<'_> {
         machine: &Machine,
         to: &System,
     ) -> Result<(Vec<ChartChange>, Versions), String> {
-        if !host.serves {
+        if !host.is_server {
             return Ok(Default::default());
         }
         let charts = self.charts()?;

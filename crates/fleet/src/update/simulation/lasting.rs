@@ -5,8 +5,8 @@ use std::time::Duration;
 use super::world::{Flaw, longhorn};
 use super::{Fleet, SERVER, roll};
 use crate::update::baseline::Baseline;
-use crate::update::plan::{How, Survey};
-use crate::update::rollout::{Action, Left, Site as _};
+use crate::update::plan::{Strategy, Survey};
+use crate::update::rollout::{Action, Backend as _, FinalSystem};
 use crate::update::summary::{aftermath, lasting_effects};
 
 const RESTORE: [&str; 2] = [
@@ -100,7 +100,7 @@ async fn new_chart_stays_and_its_failure_stops_the_run() {
         let plan = fleet.survey(&world).await.plan().unwrap();
         assert!(matches!(&lasting_effects(&plan)[..], [only] if only.contains("longhorn, from 1.12.0 to 1.13.0")));
         let outcomes = roll(&world, &plan).await;
-        assert_eq!((outcomes.len(), outcomes["c"].left), (1, Left::New));
+        assert_eq!((outcomes.len(), outcomes["c"].final_system), (1, FinalSystem::New));
         assert!(outcomes["c"].problem.as_ref().unwrap().contains(words), "{outcomes:?}");
         assert!(aftermath(&plan, &outcomes)[0].starts_with("The old charts return whenever k3s starts on a, b."));
     }
@@ -125,7 +125,7 @@ async fn continued_trial_awaits_the_jobs_that_its_first_run_did() {
         let plan = fleet.survey(&world).await.plan().unwrap();
         let first = plan.changes().next().unwrap();
         let name = &first.host.name;
-        let mut baseline = Baseline::of(&world.look(name).await.unwrap(), &world.members().await.unwrap()[name]);
+        let mut baseline = Baseline::of(&world.probe(name).await.unwrap(), &world.members().await.unwrap()[name]);
         baseline.awaited = stored;
         for action in [Action::Cordon, Action::Drain, Action::Begin(&baseline)] {
             world.act(first, action).await.unwrap();
@@ -133,7 +133,7 @@ async fn continued_trial_awaits_the_jobs_that_its_first_run_did() {
         tokio::time::sleep(Duration::from_secs(20)).await;
         let plan = fleet.survey(&world).await.plan().unwrap();
         let continued = plan.changes().next().unwrap();
-        assert!(matches!(continued.how, How::Continue(_)), "{:?}", continued.how);
+        assert!(matches!(continued.strategy, Strategy::Continue(_)), "{:?}", continued.strategy);
         assert_eq!(continued.awaited.contains_key("longhorn"), is_awaited);
     }
 }
@@ -149,7 +149,7 @@ async fn plan_names_the_firmware_of_a_pi_that_reboots() {
 
 #[tokio::test(start_paused = true)]
 async fn storage_machines_go_alone_and_wait_for_the_rebuild() {
-    let fleet = Fleet { stores: "cd", at_once: 4, ..Fleet::of(&[SERVER, "worker", "worker", "worker"]) };
+    let fleet = Fleet { stores: "cd", max_unavailable: 4, ..Fleet::of(&[SERVER, "worker", "worker", "worker"]) };
     fleet.suffer(None).await;
 
     let world = fleet.world();
@@ -158,5 +158,5 @@ async fn storage_machines_go_alone_and_wait_for_the_rebuild() {
     let outcome = &roll(&world, &plan).await["c"];
     let problem =
         "Longhorn cannot spare it after 180 s (--volume-timeout): the volume data has 1 of 2 healthy replicas";
-    assert_eq!((outcome.left, outcome.problem.as_deref()), (Left::Untouched, Some(problem)));
+    assert_eq!((outcome.final_system, outcome.problem.as_deref()), (FinalSystem::Untouched, Some(problem)));
 }

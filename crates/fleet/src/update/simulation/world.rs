@@ -15,8 +15,8 @@ use crate::flake::{Host, System};
 use crate::process::Failed;
 use crate::update::charts::{Chart, Charts, Versions};
 use crate::update::machine::{Machine, Trial, minor};
-use crate::update::plan::{Change, How};
-use crate::update::rollout::{Action, BUSY, Outcome, Site, Timing};
+use crate::update::plan::{Change, Strategy};
+use crate::update::rollout::{Action, BUSY, Backend, Timing, UpdateOutcome};
 use crate::update::storage::{Replica, ReplicaState, Storage, Volume};
 
 pub const TIMING: Timing = Timing {
@@ -73,9 +73,9 @@ pub struct Computer {
     pub machine: Machine,
     pub flaw: Option<Flaw>,
     pub is_cordoned: bool,
-    serves: bool,
+    is_server: bool,
     is_drained: bool,
-    founds: bool,
+    is_founder: bool,
     /// Whether it has a replica of the one volume.
     pub stores: bool,
     pub rebuilt_at: Instant,
@@ -99,12 +99,12 @@ impl Computer {
     }
 
     fn is_serving(&self) -> bool {
-        self.serves && self.is_up() && !self.shows(Flaw::NoApi)
+        self.is_server && self.is_up() && !self.shows(Flaw::NoApi)
     }
 
     fn k3s(&self) -> Option<u32> {
         if self.machine.system == "new" {
-            minor(self.new.k3s.as_deref()?).filter(|_| self.serves)
+            minor(self.new.k3s.as_deref()?).filter(|_| self.is_server)
         } else {
             self.machine.k3s
         }
@@ -149,7 +149,7 @@ pub struct World {
     pub interrupt: watch::Sender<bool>,
     pub death: Notify,
     has_lease: Cell<bool>,
-    /// The call at which the last server died. The rollout cannot know of a death after its last look.
+    /// The call at which the last server died. The rollout cannot know of a death after its last probe.
     died_at: Cell<Option<usize>>,
 }
 
@@ -161,15 +161,15 @@ impl World {
                 default: "old".into(),
                 boot_hash: Some("old".into()),
                 failed: ["always.service".into()].into(),
-                k3s: host.serves.then_some(35),
-                charts: host.serves.then(|| longhorn("1.12.0")),
+                k3s: host.is_server.then_some(35),
+                charts: host.is_server.then(|| longhorn("1.12.0")),
                 ..Machine::default()
             },
             flaw: None,
             is_cordoned: false,
-            serves: host.serves,
+            is_server: host.is_server,
             is_drained: false,
-            founds: host.founds,
+            is_founder: host.is_founder,
             stores: false,
             rebuilt_at: Instant::now(),
             snapshots: Vec::new(),
@@ -203,7 +203,7 @@ impl World {
 
     pub fn has_api(&self) -> bool {
         let count = |is: fn(&&Computer) -> bool| self.computers.borrow().values().filter(is).count();
-        2 * count(|it| it.is_serving()) > count(|it| it.serves)
+        2 * count(|it| it.is_serving()) > count(|it| it.is_server)
     }
 
     async fn call<T>(&self, name: Option<&str>, work: impl FnOnce() -> Result<T>) -> Result<T> {
@@ -231,7 +231,7 @@ impl World {
                 self.died_at.set(Some(self.calls.get()));
             }
             Fault::ServerDies => {
-                computers.values_mut().rfind(|it| it.serves).unwrap().up_at += Duration::from_hours(999);
+                computers.values_mut().rfind(|it| it.is_server).unwrap().up_at += Duration::from_hours(999);
                 self.died_at.set(Some(self.calls.get()));
             }
             Fault::Operation => {
@@ -255,20 +255,21 @@ impl World {
         let computers = self.computers.borrow();
         let on_trial = computers.values().filter(|it| it.machine.open_trial().is_some()).count();
         self.most_on_trial.set(self.most_on_trial.get().max(on_trial + 1));
-        let servers = computers.values().filter(|it| it.serves);
-        if change.host.serves && self.died_at.get().is_none_or(|at| at + servers.clone().count() < self.calls.get()) {
-            let mut others = computers.iter().filter(|(name, it)| it.serves && **name != change.host.name);
+        let servers = computers.values().filter(|it| it.is_server);
+        if change.host.is_server && self.died_at.get().is_none_or(|at| at + servers.clone().count() < self.calls.get())
+        {
+            let mut others = computers.iter().filter(|(name, it)| it.is_server && **name != change.host.name);
             assert!(on_trial == 0 && others.all(|(_, it)| it.is_serving()), "two servers are down");
         }
         assert!(
-            change.host.serves || servers.clone().all(|it| it.machine.default == "new"),
+            change.host.is_server || servers.clone().all(|it| it.machine.default == "new"),
             "begun before the servers"
         );
         let computer = &computers[&change.host.name];
-        assert!(matches!(change.how, How::Switch) || computer.is_drained, "rebooted without a drain");
-        if computer.serves && computer.new.k3s.as_deref().and_then(minor) > computer.machine.k3s {
+        assert!(matches!(change.strategy, Strategy::Switch) || computer.is_drained, "rebooted without a drain");
+        if computer.is_server && computer.new.k3s.as_deref().and_then(minor) > computer.machine.k3s {
             let can_restore =
-                |it: &Computer| it.founds && it.snapshots.iter().any(|name| name == "before-update-to-1.36");
+                |it: &Computer| it.is_founder && it.snapshots.iter().any(|name| name == "before-update-to-1.36");
             assert!(computers.values().any(can_restore), "migrated before the founder has saved etcd");
         }
     }
@@ -312,7 +313,7 @@ impl World {
                 computer.machine.trial =
                     Some(Trial { has_begun: true, system: "new".into(), boot, note: baseline.to_note()? });
                 computer.expires = Instant::now() + TIMING.trial();
-                if !matches!(change.how, How::Switch) {
+                if !matches!(change.strategy, Strategy::Switch) {
                     computer.restart();
                 }
                 (computer.machine.system, computer.applied_at) = ("new".into(), Instant::now());
@@ -325,7 +326,7 @@ impl World {
                 assert!(computer.flaw.is_none() || computer.has_migrated(), "a bad system was kept");
                 (computer.machine.default, computer.machine.trial) = ("new".into(), None);
             }
-            Action::Back => {
+            Action::Rollback => {
                 assert!(!computer.has_migrated(), "k3s or a chart was downgraded");
                 computer.go_back();
             }
@@ -342,7 +343,7 @@ impl World {
         let gpus = [("gpu-0".into(), HealthState::Degraded), ("gpu-1".into(), second)];
         Member {
             is_ready: !computer.shows(Flaw::NotReady),
-            is_control_plane: computer.serves,
+            is_control_plane: computer.is_server,
             boot: Some(computer.machine.boot.clone()).filter(|_| !computer.shows(Flaw::NeverRegisters)),
             renewed: Timestamp::from_second(self.calls.get().try_into().unwrap()).ok().filter(|_| renews),
             devices: gpus.into_iter().skip(computer.shows(Flaw::LosesDevice).into()).collect(),
@@ -353,14 +354,14 @@ impl World {
     }
 }
 
-impl Site for World {
-    async fn look(&self, name: &str) -> Result<Machine> {
+impl Backend for World {
+    async fn probe(&self, name: &str) -> Result<Machine> {
         self.call(Some(name), || {
             let computer = &self.computers.borrow()[name];
             ensure!(computer.is_up() && !computer.shows(Flaw::NoSsh), "no route");
             let mut machine = Machine { is_serving: computer.is_serving(), ..computer.machine.clone() };
             machine.k3s = computer.k3s();
-            if computer.serves && machine.trial.is_none() {
+            if computer.is_server && machine.trial.is_none() {
                 machine.charts = computer.charts().cloned();
             }
             machine.busy = (Instant::now() < computer.idle_at).then(|| "runs an operation".into());
@@ -427,7 +428,7 @@ impl Site for World {
         self.must_stop.set(self.must_stop.get() || doing.starts_with("going back"));
     }
 
-    fn finish(&self, _: &str, outcome: &Outcome) {
+    fn finish(&self, _: &str, outcome: &UpdateOutcome) {
         self.must_stop.set(self.must_stop.get() || outcome.problem.is_some());
     }
 }

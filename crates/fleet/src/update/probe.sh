@@ -1,7 +1,7 @@
 #!/bin/sh
 # Prints the state of a machine as lines of KEY=VALUE, for machine.rs. It changes nothing, and needs no program of hatrack.
 #
-#   sh look.sh ADDRESS-OF-AGENT server|other TEXT-OF-CHARTS.SH
+#   sh probe.sh ADDRESS-OF-AGENT server|other TEXT-OF-CHARTS.SH
 set -eu
 # The trial is read first: once it is gone, all that follows is final.
 trial=
