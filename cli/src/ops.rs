@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use hatrack_ops::config::{Config, FILE};
-use hatrack_ops::protocol::Held;
+use hatrack_ops::protocol::HeldRequest;
 
 use self::route::Route;
 use crate::errors::CommandError;
@@ -28,7 +28,7 @@ pub fn config() -> Result<Option<Config>> {
 }
 
 /// The requests that wait for a person on this machine, the oldest first. `None`: this machine takes no orders. An error: it cannot be told.
-pub async fn held_here() -> Result<Option<Vec<Held>>> {
+pub async fn held_here() -> Result<Option<Vec<HeldRequest>>> {
     let Some(config) = config()? else { return Ok(None) };
     let status = tokio::time::timeout(GLANCE, Route::local(config).status()).await;
     Ok(Some(status.ok().context("hatrack-apply does not answer")??.held))

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use hatrack_ops::values::{Name, Scope, Words};
+use hatrack_ops::validated::{Action, Message, Name};
 
 use super::options::OutputOptions;
 
@@ -95,11 +95,11 @@ pub struct OrderOptions {
 #[derive(Debug, Args)]
 pub struct AskOp {
     /// Operation and argument, such as restart:k3s.service
-    pub scope: Scope,
+    pub scope: Action,
 
     /// The reason, for the person who signs and for the journal; at most 300 characters
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
-    pub why: Words,
+    pub why: Message,
 
     /// Only if the machine is still in this state, which `hatrack op status` shows [default: its present state]
     #[arg(long, value_name = "VERSION")]
@@ -115,7 +115,7 @@ pub struct SignOp {
     pub id: Name,
 
     /// Sign only if this is the scope of the request
-    pub scope: Option<Scope>,
+    pub scope: Option<Action>,
 
     /// Do not ask for confirmation; by NATS this needs SCOPE
     #[arg(short, long)]
@@ -132,7 +132,7 @@ pub struct RefuseOp {
 
     /// The reason, for the journal
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
-    pub why: Option<Words>,
+    pub why: Option<Message>,
 
     #[command(flatten)]
     pub signing: SigningOptions,

@@ -8,7 +8,7 @@ use hatrack_ops::config::Config;
 use hatrack_ops::line::Entry;
 use hatrack_ops::protocol::{Call, Query, Reply, Status};
 use hatrack_ops::refusal::Reason;
-use hatrack_ops::values::Name;
+use hatrack_ops::validated::Name;
 use hatrack_transport::nats::Nats;
 use hatrack_transport::{read_journal, socket};
 use nix::unistd::{Uid, User};

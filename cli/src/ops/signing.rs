@@ -4,7 +4,7 @@ use anyhow::{Context, Result};
 use hatrack_ops::key::{PrivateKey, PublicKey};
 use hatrack_ops::protocol::{Call, Status};
 use hatrack_ops::token::{self, Claims, Kind};
-use hatrack_ops::values::Scope;
+use hatrack_ops::validated::Action;
 
 use super::ssh_agent::SshAgent;
 use crate::args::SigningOptions;
@@ -24,7 +24,7 @@ pub enum Sender {
 
 impl Sender {
     /// Prefers a signature to being root, so that the journal names the person.
-    pub async fn find(options: &SigningOptions, status: &Status, scope: &Scope, printer: &Printer) -> Result<Self> {
+    pub async fn find(options: &SigningOptions, status: &Status, action: &Action, printer: &Printer) -> Result<Self> {
         if options.as_root {
             return Ok(Self::Root);
         }
@@ -41,7 +41,7 @@ impl Sender {
             });
             // A signer without the scope is refused, and does not become root unasked.
             let own = status.signers.values().filter(|signer| keys.contains(&signer.key));
-            if let Some(signer) = own.max_by_key(|signer| signer.may_order(scope)) {
+            if let Some(signer) = own.max_by_key(|signer| signer.may_order(action)) {
                 return Ok(Self::Agent(agent, signer.key));
             }
         }

@@ -1,8 +1,8 @@
 //! Formats requests, journals and the status of a machine that takes orders. An asker's own words are always in quotes.
 
 use hatrack_ops::line::{Decision, Entry, Event, Outcome};
-use hatrack_ops::protocol::{Held, Progress, Status};
-use hatrack_ops::values::{Id, Scope, Words, list};
+use hatrack_ops::protocol::{HeldRequest, Progress, Status};
+use hatrack_ops::validated::{Action, Id, Message, list};
 use hatrack_service::untrusted::{clean, quote};
 
 use super::age;
@@ -15,17 +15,17 @@ pub fn short(id: &Id) -> String {
     format!("{:.8}", id.as_str())
 }
 
-fn text(words: Option<&Words>) -> &str {
-    words.map_or("", Words::as_str)
+fn text(message: Option<&Message>) -> &str {
+    message.map_or("", Message::as_str)
 }
 
 /// One line. `scope` is for the command that signs, and `on` has the options that name the machine.
-pub fn progress(id: &Id, progress: &Progress, scope: Option<&Scope>, on: &str) -> String {
+pub fn progress(id: &Id, progress: &Progress, action: Option<&Action>, on: &str) -> String {
     clean(&match progress {
         Progress::Held(held) => {
-            let scope = scope.map(|scope| format!(" {scope}")).unwrap_or_default();
+            let action = action.map(|action| format!(" {action}")).unwrap_or_default();
             format!(
-                "Held for a person ({}), who signs it by: hatrack op sign {}{scope}{on}",
+                "Held for a person ({}), who signs it by: hatrack op sign {}{action}{on}",
                 text(held.note.as_ref()),
                 short(id)
             )
@@ -76,7 +76,7 @@ pub fn status(status: &Status, headers: bool) -> String {
     [head, operations, or(signers, status.signers.is_empty(), "Only root orders: see hatrack.ops.signers")].join("\n")
 }
 
-pub fn held(requests: &[Held]) -> Table {
+pub fn held(requests: &[HeldRequest]) -> Table {
     let mut table = Table::new([
         Column::text("ID"),
         Column::text("SCOPE"),
@@ -86,7 +86,7 @@ pub fn held(requests: &[Held]) -> Table {
         Column::text("ASKER-SAYS").cut_to(16).free(),
     ]);
     let now = clock::now();
-    for Held { id, scope, asker, why, note, since, .. } in requests {
+    for HeldRequest { id, scope, asker, why, note, since, .. } in requests {
         let age = age::between(now.min(*since), now);
         table
             .row([short(id).as_str(), scope.as_str(), asker, &age, text(note.as_ref()), why.as_str()].map(Cell::plain));
@@ -95,7 +95,7 @@ pub fn held(requests: &[Held]) -> Table {
 }
 
 /// What a person is shown before signing: the machine's facts beside the asker's words.
-pub fn to_sign(status: &Status, held: &Held, since: &[Entry], width: Option<usize>) -> String {
+pub fn to_sign(status: &Status, held: &HeldRequest, since: &[Entry], width: Option<usize>) -> String {
     let facts = [
         format!("{} on {} in {}", held.scope, status.machine, status.workspace),
         format!("  asked by      {}, {}", clean(&held.asker), age::ago(held.since, clock::now())),
@@ -123,7 +123,13 @@ pub fn log(entries: &[Entry]) -> Table {
     let decided = |decision: &Decision, detail: &str| {
         let rule = decision.rule.as_ref().map(|rule| format!(" ({rule})")).unwrap_or_default();
         let signer = format!("{}{rule}", decision.signer());
-        vec![short(&decision.id), decision.scope.to_string(), decision.asker().to_owned(), signer, detail.to_owned()]
+        vec![
+            short(&decision.id),
+            decision.scope.to_string(),
+            decision.requester().to_owned(),
+            signer,
+            detail.to_owned(),
+        ]
     };
     for Entry { line, .. } in entries {
         let mut event = Cell::plain(<&str>::from(&line.event));

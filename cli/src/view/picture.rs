@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 
 use hatrack_api::{Agent, ClusterNode, Hat, HatBinding, HatPolicy, HatSwap, Pheromone, Proposal, Umwelt};
-use hatrack_ops::protocol::Held;
+use hatrack_ops::protocol::HeldRequest;
 use k8s_openapi::jiff::Timestamp;
 
 use super::last_known::LastKnown;
@@ -94,7 +94,7 @@ pub struct Picture {
     pub(super) signals: Objects<Pheromone>,
     pub(super) proposals: Objects<Proposal>,
     /// The requests of `hatrack op` that this machine holds for a person.
-    pub held: Vec<Held>,
+    pub held: Vec<HeldRequest>,
     pub is_held_unknown: bool,
     /// Changes since the start that have no record, the latest first.
     events: VecDeque<Event>,

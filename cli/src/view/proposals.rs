@@ -3,8 +3,8 @@
 use std::cmp::Reverse;
 
 use hatrack_api::proposal::{Proposal, ProposalPhase};
-use hatrack_ops::protocol::Held;
-use hatrack_ops::values::Words;
+use hatrack_ops::protocol::HeldRequest;
+use hatrack_ops::validated::Message;
 use hatrack_service::untrusted::{clean, quote};
 use hatrack_society::{gate, risk};
 use k8s_openapi::jiff::Timestamp;
@@ -59,7 +59,7 @@ pub fn waiting_first(proposals: &[Proposal]) -> Vec<&Proposal> {
 
 /// Held requests of `hatrack op` wait for a person too, and come first.
 pub fn table<'a>(
-    held: impl IntoIterator<Item = &'a Held>,
+    held: impl IntoIterator<Item = &'a HeldRequest>,
     proposals: impl IntoIterator<Item = &'a Proposal>,
     wide: bool,
     now: Timestamp,
@@ -78,7 +78,7 @@ pub fn table<'a>(
         Column::text("REVIEWS").cut_to(16).spare(7).free(),
         Column::text("PATCH").cut_to(16).spare(6).free(),
     ]);
-    for Held { id, scope, asker, why, note, since, .. } in held {
+    for HeldRequest { id, scope, asker, why, note, since, .. } in held {
         let none = || Cell::optional(None::<String>);
         table.row([
             none(),
@@ -89,7 +89,7 @@ pub fn table<'a>(
             Cell::plain(asker),
             Cell::plain(age::between(now.min(*since), now)),
             none(),
-            Cell::optional(note.as_ref().map(Words::as_str)),
+            Cell::optional(note.as_ref().map(Message::as_str)),
             Cell::optional(wide.then_some(why.as_str())),
             none(),
             none(),

@@ -3,9 +3,9 @@
 use std::io::{self, BufRead};
 
 use anyhow::Result;
-use hatrack_ops::protocol::{Held, Progress, Reply, Status};
+use hatrack_ops::protocol::{HeldRequest, Progress, Reply, Status};
 use hatrack_ops::token::{Claims, Kind, LIFETIME};
-use hatrack_ops::values::{Id, Name, Scope, Words, list};
+use hatrack_ops::validated::{Action, Id, Message, Name, list};
 
 use super::{on, outcome};
 use crate::args::{AskOp, OpTarget, RefuseOp, SignOp};
@@ -77,7 +77,7 @@ pub async fn refuse(target: &OpTarget, options: &RefuseOp, printer: &Printer) ->
 }
 
 /// A person signs a scope that they have typed or confirmed. The status is not signed, and the NATS server can change it.
-fn check_scope(route: &Route, target: &OpTarget, options: &SignOp, held: &Held) -> Result<(), CommandError> {
+fn check_scope(route: &Route, target: &OpTarget, options: &SignOp, held: &HeldRequest) -> Result<(), CommandError> {
     let id = &options.id;
     match &options.scope {
         Some(scope) if *scope != held.scope => Err(CommandError::refused(
@@ -107,12 +107,12 @@ fn show_workspace(route: &Route, status: &Status, printer: &Printer) {
     }
 }
 
-fn claims(status: &Status, id: &Id, scope: &Scope, why: &Words) -> Claims {
+fn claims(status: &Status, id: &Id, action: &Action, why: &Message) -> Claims {
     let now = clock::now().as_second();
     Claims {
         aud: status.workspace.clone(),
         sub: status.machine.clone(),
-        scope: scope.clone(),
+        scope: action.clone(),
         expected_state_version: status.state_version.clone(),
         jti: id.clone(),
         iat: now,
@@ -125,12 +125,13 @@ fn claims(status: &Status, id: &Id, scope: &Scope, why: &Words) -> Claims {
     }
 }
 
-fn of_held(status: &Status, held: &Held) -> Claims {
-    Claims { asker: Words::lossy(&held.asker), ..claims(status, &held.id, &held.scope, &held.why) }
+fn of_held(status: &Status, held: &HeldRequest) -> Claims {
+    Claims { asker: Message::lossy(&held.asker), ..claims(status, &held.id, &held.scope, &held.why) }
 }
 
-fn find<'a>(status: &'a Status, id: &Name, target: &OpTarget) -> Result<&'a Held, CommandError> {
-    let found: Vec<&Held> = status.held.iter().filter(|held| held.id.as_str().starts_with(id.as_str())).collect();
+fn find<'a>(status: &'a Status, id: &Name, target: &OpTarget) -> Result<&'a HeldRequest, CommandError> {
+    let found: Vec<&HeldRequest> =
+        status.held.iter().filter(|held| held.id.as_str().starts_with(id.as_str())).collect();
     match found[..] {
         [held] => Ok(held),
         [] => Err(CommandError::refused(

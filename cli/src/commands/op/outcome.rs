@@ -7,7 +7,7 @@ use hatrack_ops::line::Outcome;
 use hatrack_ops::protocol::{Call, Progress, Query, Reply};
 use hatrack_ops::refusal::Refusal;
 use hatrack_ops::token::Claims;
-use hatrack_ops::values::Id;
+use hatrack_ops::validated::Id;
 use hatrack_service::backoff::ExponentialBackoff;
 use hatrack_service::untrusted::clean;
 use serde_json::json;

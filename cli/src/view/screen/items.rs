@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use hatrack_api::cluster_node::Device;
 use hatrack_api::{ClusterNode, HatBinding, Pheromone, Proposal};
-use hatrack_ops::protocol::Held;
+use hatrack_ops::protocol::HeldRequest;
 use hatrack_society::signals::strongest_first;
 use k8s_openapi::jiff::Timestamp;
 use k8s_openapi::jiff::tz::TimeZone;
@@ -27,7 +27,7 @@ pub enum Item<'a> {
     Event(Event),
     Agent(agents::Row<'a>),
     Proposal(&'a Proposal),
-    Held(&'a Held),
+    Held(&'a HeldRequest),
     Signal(&'a Pheromone),
 }
 

@@ -5,7 +5,7 @@ use std::{fs, io};
 
 use anyhow::{Context, Result, anyhow};
 use hatrack_ops::config::Agent;
-use hatrack_ops::values::Name;
+use hatrack_ops::validated::Name;
 use hatrack_service::file::{self, MAX_SIZE};
 use http_body_util::{BodyExt, Limited};
 use hyper_util::rt::TokioIo;

@@ -47,10 +47,10 @@ async fn findings(file: &Path, mode: &Mode) -> Result<Vec<String>> {
 }
 
 fn policy(config: &Config, file: Option<&Path>) -> Result<Vec<String>> {
-    let mut mistakes = config.mistakes();
+    let mut mistakes = config.validate();
     if let Some(file) = file.or(config.keeper.as_ref().map(|keeper| keeper.policy.as_path())) {
         let policy: Policy = settings::read(file)?;
-        mistakes.extend(policy.mistakes(config).into_iter().chain(policy.unmatched(config)));
+        mistakes.extend(policy.validate(config).into_iter().chain(policy.unmatched(config)));
     }
     Ok(mistakes.iter().map(|mistake| format!("mistake: {mistake}")).collect())
 }

@@ -16,7 +16,7 @@ use hatrack_ops::policy::{Condition, Judgement, Policy};
 use hatrack_ops::protocol::{Call, Progress, Query, Reply};
 use hatrack_ops::refusal::{Reason, Refusal};
 use hatrack_ops::token::{Claims, Kind};
-use hatrack_ops::values::{Name, Words};
+use hatrack_ops::validated::{Message, Name};
 use hatrack_transport::nats::{Nats, Stream};
 use hatrack_transport::socket;
 use jiff::Timestamp;
@@ -124,7 +124,7 @@ impl Keeper<'_> {
     async fn take(&self, asker: &Asker<'_>, request: Claims) -> Result<Reply> {
         self.keeps(&request.aud, &request.sub)?;
         self.count(asker, &request).await?;
-        let claims = Claims { asker: Words::lossy(&asker.name), rule: None, note: None, ..request };
+        let claims = Claims { asker: Message::lossy(&asker.name), rule: None, note: None, ..request };
         let confirm = async |condition: &Condition| {
             self.confirm(condition, asker, &claims.sub).await.map_err(|error| format!("{error:#}"))
         };
@@ -191,7 +191,7 @@ impl Keeper<'_> {
     }
 
     async fn hold(&self, claims: Claims, why: &str) -> Result<Reply> {
-        let hold = Claims { note: Words::lossy(why), ..claims };
+        let hold = Claims { note: Message::lossy(why), ..claims };
         self.call(&hold.sub, &Call::Deliver(hold.sign(Kind::Hold, &self.key))).await
     }
 

@@ -13,7 +13,7 @@ use anyhow::{Context, Result};
 use hatrack_ops::config::{self, Config};
 use hatrack_ops::ledger::{Added, Ledger};
 use hatrack_ops::line::Entry;
-use hatrack_ops::values::Name;
+use hatrack_ops::validated::Name;
 use hatrack_service::backoff::ExponentialBackoff;
 use hatrack_service::log::FailureLog;
 use hatrack_transport::nats::Nats;

@@ -23,7 +23,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result, ensure};
 use clap::Parser;
-use hatrack_ops::line::Damage;
+use hatrack_ops::line::CorruptLine;
 use hatrack_ops::redact::Redactor;
 use hatrack_service::config::FileError;
 use hatrack_service::program;
@@ -67,7 +67,7 @@ fn redact() -> Result<ExitCode> {
 }
 
 fn hint(error: &anyhow::Error) -> Option<&'static str> {
-    if error.is::<Damage>() {
+    if error.is::<CorruptLine>() {
         Some(
             "keep it as evidence under another name: a journal then starts anew, and a ledger comes back from its remote",
         )

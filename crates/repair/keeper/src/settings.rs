@@ -14,12 +14,12 @@ pub fn read<T: DeserializeOwned>(file: &Path) -> Result<T> {
 
 pub fn valid_config(file: &Path) -> Result<Config> {
     let config: Config = read(file)?;
-    refuse(file, &config.mistakes()).map(|()| config)
+    refuse(file, &config.validate()).map(|()| config)
 }
 
 pub fn valid_policy(file: &Path, config: &Config) -> Result<Policy> {
     let policy: Policy = read(file)?;
-    refuse(file, &policy.mistakes(config)).map(|()| policy)
+    refuse(file, &policy.validate(config)).map(|()| policy)
 }
 
 fn refuse(file: &Path, mistakes: &[String]) -> Result<()> {

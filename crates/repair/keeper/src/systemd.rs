@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use hatrack_ops::line::{End, Outcome};
-use hatrack_ops::values::{Words, hex};
+use hatrack_ops::validated::{Message, hex};
 use serde::Serialize;
 use tokio::time::{Instant, sleep, timeout};
-use zbus::{Connection, DynamicType, Message, OwnedObjectPath, OwnedVariant, connection};
+use zbus::{Connection, DynamicType, OwnedObjectPath, OwnedVariant, connection};
 
 const SERVICE: Option<&str> = Some("org.freedesktop.systemd1");
 const PROPERTIES: Option<&str> = Some("org.freedesktop.DBus.Properties");
@@ -38,7 +38,7 @@ impl Systemd {
         connected.await.map(Self).with_context(|| format!("failed to connect to systemd at {bus}"))
     }
 
-    async fn manager(&self, method: &str, body: &(impl Serialize + DynamicType)) -> Result<Message> {
+    async fn manager(&self, method: &str, body: &(impl Serialize + DynamicType)) -> Result<zbus::Message> {
         let manager = Some("org.freedesktop.systemd1.Manager");
         Ok(self.0.call_method(SERVICE, "/org/freedesktop/systemd1", manager, method, body).await?)
     }
@@ -98,7 +98,7 @@ impl Systemd {
             ("failed", ..) => (Outcome::Failed, said),
             _ => return Ok(None),
         };
-        Ok(Some(End { outcome, message: Words::lossy(&message), invocation }))
+        Ok(Some(End { outcome, message: Message::lossy(&message), invocation }))
     }
 
     /// The names of the operations that have a unit.

@@ -5,24 +5,24 @@ use std::num::NonZeroUsize;
 use hatrack_service::Period;
 
 use crate::config::{Config, Limit, Operation, Signer};
-use crate::journal::{Journal, Now};
+use crate::journal::{Journal, MachineState};
 use crate::line::{Decision, Event, Outcome};
 use crate::protocol::Progress;
 use crate::refusal::{self, Reason, Refusal};
 use crate::token::Claims;
-use crate::values::{any_matches, list};
+use crate::validated::{any_matches, list};
 
 /// Skipped runs change nothing, so they count against this limit and not that of their operation.
 const SKIPS: Limit = Limit { count: NonZeroUsize::MIN.saturating_add(9), per: Period::from_secs(3600) };
 
 const MAX_HELD: usize = 64;
-const MAX_HELD_OF_ONE_ASKER: usize = 8;
+const MAX_HELD_OF_ONE_REQUESTER: usize = 8;
 
 /// A decision whose sender is known.
 pub struct Admission<'a> {
     pub config: &'a Config,
     pub journal: &'a Journal,
-    pub now: &'a Now,
+    pub state: &'a MachineState,
     pub claims: &'a Claims,
     pub decision: &'a Decision,
     /// `None` for root.
@@ -56,10 +56,10 @@ impl Admission<'_> {
         self.in_time()?;
         self.enabled()?;
         let held = self.journal.held();
-        let own = held.iter().filter(|held| held.asker == self.decision.asker()).count();
-        if held.len() >= MAX_HELD || own >= MAX_HELD_OF_ONE_ASKER {
+        let own = held.iter().filter(|held| held.asker == self.decision.requester()).count();
+        if held.len() >= MAX_HELD || own >= MAX_HELD_OF_ONE_REQUESTER {
             return Err(Reason::Limit.refusal(
-                format!("too many requests are held: at most {MAX_HELD}, and {MAX_HELD_OF_ONE_ASKER} of one asker"),
+                format!("too many requests are held: at most {MAX_HELD}, and {MAX_HELD_OF_ONE_REQUESTER} of one asker"),
                 "a person has to sign or refuse some: `hatrack op held` lists them",
             ));
         }
@@ -80,18 +80,18 @@ impl Admission<'_> {
     }
 
     fn not_stopped(&self) -> Result<(), Refusal> {
-        if self.now.stopped {
+        if self.state.stopped {
             return Err(refusal::stopped(&self.config.machine));
         }
         Ok(())
     }
 
     fn in_time(&self) -> Result<(), Refusal> {
-        if self.signer.is_none() || self.now.clock_is_adrift || self.claims.is_valid_at(self.now.time) {
+        if self.signer.is_none() || self.state.clock_is_adrift || self.claims.is_valid_at(self.state.time) {
             return Ok(());
         }
         Err(Reason::OutOfTime.refusal(
-            format!("the token is not valid at {:.0}, the time on {}", self.now.time, self.config.machine),
+            format!("the token is not valid at {:.0}, the time on {}", self.state.time, self.config.machine),
             "ask again, because a token lasts 10 minutes; if it is new, correct the clock of the asker or of the machine",
         ))
     }
@@ -125,8 +125,8 @@ impl Admission<'_> {
         if self.claims.expected_state_version == self.journal.state_version() {
             return Ok(());
         }
-        let last = match self.journal.state().map(|entry| &entry.line.event) {
-            Some(Event::Started { order, .. }) => format!("{} was started for {}", order.scope, order.asker()),
+        let last = match self.journal.state_entry().map(|entry| &entry.line.event) {
+            Some(Event::Started { order, .. }) => format!("{} was started for {}", order.scope, order.requester()),
             Some(Event::Resumed) => "operations were stopped and allowed again".to_owned(),
             _ => "it has booted".to_owned(),
         };
@@ -143,7 +143,7 @@ impl Admission<'_> {
     }
 
     fn trusted(&self, signer: &Signer) -> Result<(), Refusal> {
-        if signer.keeper && self.journal.is_for_persons_only() {
+        if signer.keeper && self.journal.is_circuit_open() {
             return Err(Reason::PersonsOnly.refusal(
                 "the last two operations did not succeed, so only persons may order",
                 "find the cause with `hatrack op log`; keepers count again once an operation has succeeded",
@@ -154,7 +154,7 @@ impl Admission<'_> {
 
     fn within(&self, Limit { count, per }: Limit, skipped: bool) -> Result<(), Refusal> {
         let (name, window) = (self.claims.scope.operation(), per.get().as_secs());
-        let aged = self.journal.runs().iter().rev().map(|run| (run, self.journal.age(run.since, self.now)));
+        let aged = self.journal.runs().iter().rev().map(|run| (run, self.journal.age(run.since, self.state)));
         let mut counted = aged.take_while(|(_, age)| *age < window).filter(|(run, _)| {
             run.order.scope.operation() == name && (run.outcome == Some(Outcome::Skipped)) == skipped
         });

@@ -4,7 +4,7 @@ use std::io;
 
 use crate::admission::Admission;
 use crate::config::{Config, Signer};
-use crate::journal::{Journal, Now};
+use crate::journal::{Journal, MachineState};
 use crate::line::{self, Decision, End, Entry, Event, Line, Outcome, Proof};
 use crate::protocol::{Progress, Status};
 use crate::refusal::{Reason, Refusal};
@@ -87,15 +87,15 @@ impl<S: Store> Applier<S> {
     }
 
     /// The status, for a caller who is root or is not.
-    pub fn status(&self, now: &Now, root: bool) -> Status {
+    pub fn status(&self, state: &MachineState, root: bool) -> Status {
         let Self { config, journal, .. } = self;
         Status {
             workspace: config.workspace.clone(),
             machine: config.machine.clone(),
             state_version: journal.state_version().to_owned(),
             lines: journal.entries().len(),
-            stopped: now.stopped,
-            persons_only: journal.is_for_persons_only(),
+            stopped: state.stopped,
+            persons_only: journal.is_circuit_open(),
             root,
             running: journal.open_run().map(|run| run.order.scope.clone()),
             operations: config.operations.clone(),
@@ -105,37 +105,46 @@ impl<S: Store> Applier<S> {
     }
 
     /// Records what has happened without a delivery: a boot, a stop, held requests that have expired.
-    pub fn catch_up(&mut self, now: &Now) -> Result<(), Refusal> {
-        if !self.journal.knows_boot(now) {
+    pub fn catch_up(&mut self, state: &MachineState) -> Result<(), Refusal> {
+        if !self.journal.knows_boot(state) {
             let end = match self.journal.open_run() {
                 Some(run) if run.reboots => Outcome::Done.because("the machine has booted"),
                 _ => Outcome::Interrupted.because("the machine went down meanwhile"),
             };
-            self.end(end, now)?;
-            self.write(Event::Up { boot: now.boot.clone(), nonce: now.nonce.clone(), uptime: now.uptime }, now)?;
+            self.end(end, state)?;
+            self.write(
+                Event::Up { boot: state.boot.clone(), nonce: state.nonce.clone(), uptime: state.uptime },
+                state,
+            )?;
         }
-        if now.stopped != self.journal.is_stopped() {
-            self.write(if now.stopped { Event::Stopped } else { Event::Resumed }, now)?;
+        if state.stopped != self.journal.is_stopped() {
+            self.write(if state.stopped { Event::Stopped } else { Event::Resumed }, state)?;
         }
         while let Some(held) = self.journal.held().first()
-            && self.journal.age(self.journal.entries()[held.line - 1].line.running, now) >= DAY
+            && self.journal.age(self.journal.entries()[held.line - 1].line.running, state) >= DAY
         {
-            self.write(Event::Expired { id: held.id.clone(), scope: held.scope.clone() }, now)?;
+            self.write(Event::Expired { id: held.id.clone(), scope: held.scope.clone() }, state)?;
         }
         Ok(())
     }
 
     /// Takes a decision. One that comes again is told how far its request has come.
-    pub fn deliver(&mut self, delivery: &Delivery, now: &Now) -> Result<Step, Refusal> {
+    pub fn deliver(&mut self, delivery: &Delivery, state: &MachineState) -> Result<Step, Refusal> {
         let Delivery { kind, claims, decision, signer } = delivery;
         self.is_addressed(claims)?;
         // Without the `Up` of this boot, the state version could be that of the machine whose disk was copied.
-        self.catch_up(now)?;
+        self.catch_up(state)?;
         if let Some(progress) = self.repeated(delivery)? {
             return Ok(Step::Answer(progress));
         }
-        let admission =
-            Admission { config: &self.config, journal: &self.journal, now, claims, decision, signer: signer.as_ref() };
+        let admission = Admission {
+            config: &self.config,
+            journal: &self.journal,
+            state,
+            claims,
+            decision,
+            signer: signer.as_ref(),
+        };
         let event = match kind {
             Kind::Request => return Err(token::malformed("it is a request, which only a keeper takes")),
             Kind::Hold => admission.hold().map(|()| Event::Held(decision.clone()))?,
@@ -145,11 +154,11 @@ impl<S: Store> Applier<S> {
                     Ok(reboots) => {
                         Ok(Step::Start(Admitted(Box::new(Event::Started { order: decision.clone(), reboots }))))
                     }
-                    Err(refusal) => Err(self.refuse(delivery, refusal, now)),
+                    Err(refusal) => Err(self.refuse(delivery, refusal, state)),
                 };
             }
         };
-        self.write_new(event, now)?;
+        self.write_new(event, state)?;
         Ok(Step::Answer(self.journal.progress(&claims.jti)))
     }
 
@@ -174,8 +183,11 @@ impl<S: Store> Applier<S> {
             None => {}
         }
         if *kind == Kind::Hold {
-            let same =
-                self.journal.held().iter().find(|held| held.scope == decision.scope && held.asker == decision.asker());
+            let same = self
+                .journal
+                .held()
+                .iter()
+                .find(|held| held.scope == decision.scope && held.asker == decision.requester());
             return Ok(same.cloned().map(Progress::Held));
         }
         // The journal shows refused tokens, so they must stay refused when their reason has passed.
@@ -187,38 +199,38 @@ impl<S: Store> Applier<S> {
     }
 
     /// Records the refusal of an order if there is room, and returns it.
-    pub fn refuse(&mut self, delivery: &Delivery, refusal: Refusal, now: &Now) -> Refusal {
+    pub fn refuse(&mut self, delivery: &Delivery, refusal: Refusal, state: &MachineState) -> Refusal {
         let today =
-            self.journal.entries().iter().rev().take_while(|entry| self.journal.age(entry.line.running, now) < DAY);
+            self.journal.entries().iter().rev().take_while(|entry| self.journal.age(entry.line.running, state) < DAY);
         if today.filter(|entry| matches!(entry.line.event, Event::Refused { .. })).count() < MAX_REFUSALS {
-            _ = self.write_new(Event::Refused { order: delivery.decision.clone(), refusal: refusal.clone() }, now);
+            _ = self.write_new(Event::Refused { order: delivery.decision.clone(), refusal: refusal.clone() }, state);
         }
         refusal
     }
 
     /// Records that the unit of an order is about to start.
-    pub fn start(&mut self, admitted: Admitted, now: &Now) -> Result<(), Refusal> {
-        self.write_new(*admitted.0, now)
+    pub fn start(&mut self, admitted: Admitted, state: &MachineState) -> Result<(), Refusal> {
+        self.write_new(*admitted.0, state)
     }
 
     /// Takes the end of the open run's unit. Returns whether that is the outcome: a unit that reboots ends before the machine does.
-    pub fn unit_ended(&mut self, mut end: End, now: &Now) -> Result<bool, Refusal> {
-        self.catch_up(now)?;
+    pub fn unit_ended(&mut self, mut end: End, state: &MachineState) -> Result<bool, Refusal> {
+        self.catch_up(state)?;
         if let Some(run) = self.journal.open_run()
             && run.reboots
-            && (end.outcome == Outcome::Done || end.outcome == Outcome::Interrupted && !now.stopped)
+            && (end.outcome == Outcome::Done || end.outcome == Outcome::Interrupted && !state.stopped)
         {
-            if self.journal.age(run.since, now) < REBOOT_TIME {
+            if self.journal.age(run.since, state) < REBOOT_TIME {
                 return Ok(false);
             }
             end = End { invocation: end.invocation, ..Outcome::Failed.because("the machine has not rebooted") };
         }
-        self.end(end, now).map(|()| true)
+        self.end(end, state).map(|()| true)
     }
 
-    fn end(&mut self, end: End, now: &Now) -> Result<(), Refusal> {
+    fn end(&mut self, end: End, state: &MachineState) -> Result<(), Refusal> {
         let Some(run) = self.journal.open_run() else { return Ok(()) };
-        self.write(Event::Ended { id: run.order.id.clone(), scope: run.order.scope.clone(), end }, now)
+        self.write(Event::Ended { id: run.order.id.clone(), scope: run.order.scope.clone(), end }, state)
     }
 
     /// Makes sure that the journal has room for an operation.
@@ -227,17 +239,17 @@ impl<S: Store> Applier<S> {
     }
 
     /// Writes a line that must leave the reserved room to outcomes and boots.
-    fn write_new(&mut self, event: Event, now: &Now) -> Result<(), Refusal> {
+    fn write_new(&mut self, event: Event, state: &MachineState) -> Result<(), Refusal> {
         self.reserve()?;
-        self.write(event, now)
+        self.write(event, state)
     }
 
-    fn write(&mut self, event: Event, now: &Now) -> Result<(), Refusal> {
+    fn write(&mut self, event: Event, state: &MachineState) -> Result<(), Refusal> {
         let entry = Entry::from(Line {
             machine: self.config.machine.clone(),
             prev: self.journal.entries().last().map(|last| last.hash.clone()),
-            time: now.time,
-            running: self.journal.running_time(now),
+            time: state.time,
+            running: self.journal.running_time(state),
             event,
         });
         if entry.text.len() > line::MAX_SIZE {

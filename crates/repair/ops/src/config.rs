@@ -9,7 +9,7 @@ use hatrack_service::Period;
 use serde::{Deserialize, Serialize};
 
 use crate::key::PublicKey;
-use crate::values::{Glob, Name, Scope, any_matches};
+use crate::validated::{Action, Glob, Name, any_matches};
 
 /// Where the programs look for the file.
 pub const FILE: &str = "/etc/hatrack/ops.toml";
@@ -64,9 +64,8 @@ pub struct Signer {
 }
 
 impl Signer {
-    /// Whether it may order a scope.
-    pub fn may_order(&self, scope: &Scope) -> bool {
-        any_matches(&self.scopes, scope.as_str())
+    pub fn may_order(&self, action: &Action) -> bool {
+        any_matches(&self.scopes, action.as_str())
     }
 }
 
@@ -226,7 +225,7 @@ pub struct Nats {
 
 impl Config {
     /// Settings that cannot work, each with its remedy.
-    pub fn mistakes(&self) -> Vec<String> {
+    pub fn validate(&self) -> Vec<String> {
         let mut mistakes = Vec::new();
         for (name, signer) in &self.signers {
             for scope in signer.scopes.iter().filter(|scope| scope.operation().is_none()) {

@@ -4,16 +4,16 @@ use std::collections::HashMap;
 
 use jiff::Timestamp;
 
-use crate::line::{self, Damage, Decision, Entry, Event, Line, Outcome};
-use crate::protocol::{Held, Progress};
-use crate::values::{Id, Scope};
+use crate::line::{self, CorruptLine, Decision, Entry, Event, Line, Outcome};
+use crate::protocol::{HeldRequest, Progress};
+use crate::validated::{Action, Id};
 
 /// Failures in a row after which keepers are shut out.
 const FAILURES: usize = 2;
 
-/// The machine at one moment.
+/// What the caller reads from the machine at one moment. The state version is no part of it: that follows from the journal.
 #[derive(Debug, Clone)]
-pub struct Now {
+pub struct MachineState {
     /// Its wall clock.
     pub time: Timestamp,
     /// Whether that clock is known not to be synchronized.
@@ -51,12 +51,12 @@ struct Boot {
 #[derive(Debug, Clone, Default)]
 pub struct Journal {
     entries: Vec<Entry>,
-    requests: HashMap<Id, (Scope, Progress)>,
+    requests: HashMap<Id, (Action, Progress)>,
     runs: Vec<Run>,
-    held: Vec<Held>,
+    held: Vec<HeldRequest>,
     boot: Option<Boot>,
     /// Index of the line whose hash is the state version.
-    state: usize,
+    state_index: usize,
     stopped: bool,
     failures: usize,
 }
@@ -64,11 +64,11 @@ pub struct Journal {
 impl Journal {
     /// Reads a file, and returns the length of its complete lines too. A last line without a line break was cut off by a crash: nothing
     /// was done on its strength.
-    pub fn read(bytes: &[u8]) -> Result<(Self, usize), Damage> {
+    pub fn read(bytes: &[u8]) -> Result<(Self, usize), CorruptLine> {
         let length = bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |last| last + 1);
         let entries = line::chain(&bytes[..length])?;
         if entries.first().is_some_and(|first| first.line.prev.is_some()) {
-            return Err(Damage { number: 1, why: "the lines before it were removed".to_owned() });
+            return Err(CorruptLine { number: 1, why: "the lines before it were removed".to_owned() });
         }
         let mut journal = Self::default();
         for entry in entries {
@@ -83,11 +83,19 @@ impl Journal {
         match &entry.line.event {
             Event::Up { boot, uptime, .. } => {
                 self.boot = Some(Boot { id: boot.clone(), uptime: *uptime, running });
-                self.state = index;
+                self.state_index = index;
             }
             Event::Held(hold) => {
                 let Decision { id, scope, why, note, .. } = hold.clone();
-                let held = Held { id, scope, asker: hold.asker().to_owned(), why, note, since: time, line: index + 1 };
+                let held = HeldRequest {
+                    id,
+                    scope,
+                    asker: hold.requester().to_owned(),
+                    why,
+                    note,
+                    since: time,
+                    line: index + 1,
+                };
                 self.advance(&hold.id, &hold.scope, Progress::Held(held.clone()));
                 self.held.push(held);
             }
@@ -96,7 +104,7 @@ impl Journal {
             Event::Started { order, reboots } => {
                 self.advance(&order.id, &order.scope, Progress::Running);
                 self.runs.push(Run { order: order.clone(), reboots: *reboots, since: running, outcome: None });
-                self.state = index;
+                self.state_index = index;
             }
             Event::Ended { id, scope, end } => {
                 if let Some(run) = self.runs.last_mut() {
@@ -112,15 +120,15 @@ impl Journal {
                 }
             }
             Event::Stopped => self.stopped = true,
-            Event::Resumed => (self.stopped, self.state) = (false, index),
+            Event::Resumed => (self.stopped, self.state_index) = (false, index),
             Event::Refused { .. } | Event::Other => {}
         }
         self.entries.push(entry);
     }
 
-    fn advance(&mut self, id: &Id, scope: &Scope, progress: Progress) {
+    fn advance(&mut self, id: &Id, action: &Action, progress: Progress) {
         self.held.retain(|held| held.id != *id);
-        self.requests.insert(id.clone(), (scope.clone(), progress));
+        self.requests.insert(id.clone(), (action.clone(), progress));
     }
 
     pub fn entries(&self) -> &[Entry] {
@@ -128,14 +136,14 @@ impl Journal {
     }
 
     /// The last `Up`, `Started` or `Resumed`.
-    pub(crate) fn state(&self) -> Option<&Entry> {
-        self.entries.get(self.state)
+    pub(crate) fn state_entry(&self) -> Option<&Entry> {
+        self.entries.get(self.state_index)
     }
 
     /// The hash of the last `Up`, `Started` or `Resumed`. An order fits one version, and its start makes the next. Unlike a counter, a
     /// hash does not come again on a machine that was reinstalled or copied.
     pub fn state_version(&self) -> &str {
-        self.state().map_or("", |entry| &entry.hash)
+        self.state_entry().map_or("", |entry| &entry.hash)
     }
 
     /// How far a request has come.
@@ -143,7 +151,7 @@ impl Journal {
         self.request(id).map_or(Progress::Unknown, |(_, progress)| progress.clone())
     }
 
-    pub(crate) fn request(&self, id: &Id) -> Option<&(Scope, Progress)> {
+    pub(crate) fn request(&self, id: &Id) -> Option<&(Action, Progress)> {
         self.requests.get(id)
     }
 
@@ -158,12 +166,12 @@ impl Journal {
     }
 
     /// What waits for a person, the oldest first.
-    pub fn held(&self) -> &[Held] {
+    pub fn held(&self) -> &[HeldRequest] {
         &self.held
     }
 
-    /// Whether failures have shut out the keepers.
-    pub fn is_for_persons_only(&self) -> bool {
+    /// Whether failures in a row have shut out the keepers, until an operation succeeds.
+    pub fn is_circuit_open(&self) -> bool {
         self.failures >= FAILURES
     }
 
@@ -171,21 +179,27 @@ impl Journal {
         self.stopped
     }
 
-    pub(crate) fn knows_boot(&self, now: &Now) -> bool {
-        self.boot.as_ref().is_some_and(|boot| boot.id == now.boot)
+    pub(crate) fn knows_boot(&self, state: &MachineState) -> bool {
+        self.boot.as_ref().is_some_and(|boot| boot.id == state.boot)
     }
 
     /// Seconds that the machine is known to have run. No wall clock is in it: the time between the last line of one boot and the first
     /// of the next does not count.
-    pub(crate) fn running_time(&self, now: &Now) -> u64 {
+    pub(crate) fn running_time(&self, state: &MachineState) -> u64 {
         match &self.boot {
-            Some(boot) if boot.id == now.boot => boot.running.saturating_add(now.uptime.saturating_sub(boot.uptime)),
+            Some(boot) if boot.id == state.boot => {
+                boot.running.saturating_add(state.uptime.saturating_sub(boot.uptime))
+            }
             _ => self.entries.last().map_or(0, |last| last.line.running),
         }
     }
 
     /// Seconds since a running time.
-    pub(crate) fn age(&self, then: u64, now: &Now) -> u64 {
-        self.running_time(now).saturating_sub(then)
+    pub(crate) fn age(&self, then: u64, state: &MachineState) -> u64 {
+        self.running_time(state).saturating_sub(then)
     }
 }
+
+/// The former name of [`MachineState`].
+#[deprecated(note = "renamed to `MachineState`")]
+pub type Now = MachineState;

@@ -5,9 +5,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use crate::line::{self, Damage, Decision, Entry, Event, Proof};
+use crate::line::{self, CorruptLine, Decision, Entry, Event, Proof};
 use crate::token::{self, Kind};
-use crate::values::Name;
+use crate::validated::Name;
 
 /// What became of a line.
 #[derive(Debug, PartialEq, Eq)]
@@ -31,13 +31,13 @@ pub struct Ledger {
 
 impl Ledger {
     /// Takes a stored file, after checking its name, its chain and its signatures.
-    pub fn load(&mut self, path: &str, bytes: &[u8]) -> Result<(), Damage> {
+    pub fn load(&mut self, path: &str, bytes: &[u8]) -> Result<(), CorruptLine> {
         let entries = line::chain(bytes)?;
         if entries.first().is_none_or(|first| path_of(first) != path) {
-            return Err(Damage { number: 1, why: "the file is named after another first line".to_owned() });
+            return Err(CorruptLine { number: 1, why: "the file is named after another first line".to_owned() });
         }
         if let Some(index) = entries.iter().position(|entry| !is_genuine(entry)) {
-            return Err(Damage { number: index + 1, why: "it is not what its signer has signed".to_owned() });
+            return Err(CorruptLine { number: index + 1, why: "it is not what its signer has signed".to_owned() });
         }
         self.places.extend(entries.iter().map(|entry| (entry.hash.clone(), path.to_owned())));
         self.files.insert(path.to_owned(), entries);

@@ -8,7 +8,7 @@ use serde_json::json;
 use crate::key::PublicKey;
 use crate::refusal::Refusal;
 use crate::token::Claims;
-use crate::values::{Id, Name, Scope, Words, hex};
+use crate::validated::{Action, Id, Message, Name, hex};
 
 /// Longest line, in bytes.
 pub(crate) const MAX_SIZE: usize = 32 << 10;
@@ -45,7 +45,7 @@ pub enum Event {
     /// A person has refused a held request.
     Dismissed(Decision),
     /// Nobody has decided a held request in time.
-    Expired { id: Id, scope: Scope },
+    Expired { id: Id, scope: Action },
     Refused {
         #[serde(flatten)]
         order: Decision,
@@ -60,7 +60,7 @@ pub enum Event {
     },
     Ended {
         id: Id,
-        scope: Scope,
+        scope: Action,
         #[serde(flatten)]
         end: End,
     },
@@ -77,18 +77,18 @@ pub enum Event {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Decision {
     pub id: Id,
-    pub scope: Scope,
-    /// The asker's words.
-    pub why: Words,
+    pub scope: Action,
+    /// The requester's own words.
+    pub why: Message,
     /// Who asked, unless the signer did.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub asker: Option<Words>,
+    pub asker: Option<Message>,
     /// The rule by which a keeper signed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rule: Option<Name>,
     /// Why the request is held or dismissed.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub note: Option<Words>,
+    pub note: Option<Message>,
     /// Absent if root decided on the machine itself.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub proof: Option<Proof>,
@@ -115,8 +115,8 @@ impl Decision {
         self.proof.as_ref().map_or("root", |proof| proof.signer.as_str())
     }
 
-    pub fn asker(&self) -> &str {
-        self.asker.as_ref().map_or(self.signer(), Words::as_str)
+    pub fn requester(&self) -> &str {
+        self.asker.as_ref().map_or(self.signer(), Message::as_str)
     }
 }
 
@@ -126,7 +126,7 @@ pub struct End {
     pub outcome: Outcome,
     /// In the words of the unit.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub message: Option<Words>,
+    pub message: Option<Message>,
     /// systemd's id of the run, by which `journalctl` finds its output.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub invocation: Option<Id>,
@@ -148,7 +148,7 @@ pub enum Outcome {
 impl Outcome {
     /// An end without a run of a unit to point to.
     pub fn because(self, message: &str) -> End {
-        End { outcome: self, message: Words::lossy(message), invocation: None }
+        End { outcome: self, message: Message::lossy(message), invocation: None }
     }
 }
 
@@ -201,22 +201,26 @@ impl From<Entry> for String {
 /// A file whose lines are not as they were written.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 #[error("line {number} is damaged: {why}")]
-pub struct Damage {
+pub struct CorruptLine {
     /// The first line is 1.
     pub number: usize,
     pub why: String,
 }
 
 /// Reads lines of which each names the hash of the one before.
-pub fn chain(bytes: &[u8]) -> Result<Vec<Entry>, Damage> {
+pub fn chain(bytes: &[u8]) -> Result<Vec<Entry>, CorruptLine> {
     let mut entries: Vec<Entry> = Vec::new();
     for text in bytes.split_inclusive(|byte| *byte == b'\n') {
-        let damage = |why| Damage { number: entries.len() + 1, why };
-        let entry = Entry::parse(text.strip_suffix(b"\n").unwrap_or(text)).map_err(damage)?;
+        let corrupt = |why| CorruptLine { number: entries.len() + 1, why };
+        let entry = Entry::parse(text.strip_suffix(b"\n").unwrap_or(text)).map_err(corrupt)?;
         if entries.last().is_some_and(|last| entry.line.prev.as_ref() != Some(&last.hash)) {
-            return Err(damage("the line before it was changed or removed".to_owned()));
+            return Err(corrupt("the line before it was changed or removed".to_owned()));
         }
         entries.push(entry);
     }
     Ok(entries)
 }
+
+/// The former name of [`CorruptLine`].
+#[deprecated(note = "renamed to `CorruptLine`")]
+pub type Damage = CorruptLine;

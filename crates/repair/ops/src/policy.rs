@@ -8,7 +8,7 @@ use std::fmt;
 use serde::Deserialize;
 
 use crate::config::Config;
-use crate::values::{Glob, Name, Scope, any_matches};
+use crate::validated::{Action, Glob, Name, any_matches};
 
 /// The rules of a keeper. A request that no rule signs is held for a person.
 #[derive(Debug, Clone, Deserialize)]
@@ -56,7 +56,7 @@ struct AutoSign {
 pub enum Condition {
     /// The API server has not answered for a while.
     ApiAway,
-    /// The asker wears this hat.
+    /// The requester wears this hat.
     Hat(Name),
 }
 
@@ -100,19 +100,19 @@ impl Policy {
     /// Judges a request. `confirm` says why a condition is not met or not known.
     pub async fn judge(
         &self,
-        asker: &str,
+        requester: &str,
         machine: &Name,
-        scope: &Scope,
+        action: &Action,
         confirm: impl AsyncFn(&Condition) -> Result<(), String>,
     ) -> Judgement {
-        if let Some(glob) = self.manual(machine, scope.as_str()) {
+        if let Some(glob) = self.manual(machine, action.as_str()) {
             return Judgement::Hold(format!("require-manual: {glob}"));
         }
         let mut unmet = None;
         for rule in &self.auto_sign {
-            if !(any_matches(&rule.scopes, scope.as_str())
+            if !(any_matches(&rule.scopes, action.as_str())
                 && is_for(rule.machines.as_deref(), machine)
-                && any_matches(&rule.from, asker))
+                && any_matches(&rule.from, requester))
             {
                 continue;
             }
@@ -124,7 +124,7 @@ impl Policy {
             }
             return Judgement::Sign(rule.name.clone());
         }
-        Judgement::Hold(unmet.unwrap_or_else(|| format!("no rule signs {scope} for {asker}")))
+        Judgement::Hold(unmet.unwrap_or_else(|| format!("no rule signs {action} for {requester}")))
     }
 
     fn manual(&self, machine: &Name, scope: &str) -> Option<&Glob> {
@@ -135,7 +135,7 @@ impl Policy {
     }
 
     /// Rules that cannot work on a machine, each with its remedy.
-    pub fn mistakes(&self, config: &Config) -> Vec<String> {
+    pub fn validate(&self, config: &Config) -> Vec<String> {
         let mut mistakes = Vec::new();
         if self.version != 1 {
             mistakes.push(format!("the policy has version {}: only version 1 is known", self.version));
@@ -152,7 +152,7 @@ impl Policy {
         }
         let mut names = BTreeSet::new();
         for rule in &self.auto_sign {
-            let mut found = rule.mistakes(config);
+            let mut found = rule.validate(config);
             if !names.insert(&rule.name) {
                 found.push("exists twice: rename one".to_owned());
             }
@@ -163,7 +163,7 @@ impl Policy {
 }
 
 impl AutoSign {
-    fn mistakes(&self, config: &Config) -> Vec<String> {
+    fn validate(&self, config: &Config) -> Vec<String> {
         let mut mistakes = Vec::new();
         if self.scopes.is_empty() || self.from.is_empty() {
             mistakes.push("signs nothing: fill in `scopes` and `from`".to_owned());

@@ -10,7 +10,7 @@ use crate::config::{Operation, Signer};
 use crate::line::{End, Entry};
 use crate::refusal::Refusal;
 use crate::token::{Claims, Kind};
-use crate::values::{Id, Name, Scope, Words};
+use crate::validated::{Action, Id, Message, Name};
 
 /// Lines in one reply. With the longest lines that is below NATS' limit of 1 MiB.
 pub const PAGE: usize = 15;
@@ -111,26 +111,26 @@ pub struct Status {
     /// Whether the caller is root there.
     pub root: bool,
     /// The operation that runs.
-    pub running: Option<Scope>,
+    pub running: Option<Action>,
     /// What can be ordered.
     pub operations: BTreeMap<Name, Operation>,
     /// Whose orders count.
     pub signers: BTreeMap<Name, Signer>,
     /// What waits for a person, the oldest first.
-    pub held: Vec<Held>,
+    pub held: Vec<HeldRequest>,
 }
 
 /// A request that waits for a person.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Held {
+pub struct HeldRequest {
     pub id: Id,
-    pub scope: Scope,
+    pub scope: Action,
     /// `persona:NAME` or `asker:NAME`.
     pub asker: String,
-    /// The asker's words.
-    pub why: Words,
+    /// The requester's own words.
+    pub why: Message,
     /// Why the keeper did not sign.
-    pub note: Option<Words>,
+    pub note: Option<Message>,
     /// When it was held, by the machine's clock.
     pub since: Timestamp,
     /// Its line in the journal; the first is 1.
@@ -143,8 +143,8 @@ pub struct Held {
 pub enum Progress {
     /// The machine has not taken it.
     Unknown,
-    /// It waits for a person. The id is that of an earlier request if its asker has asked the same before.
-    Held(Held),
+    /// It waits for a person. The id is that of an earlier request if its requester has asked the same before.
+    Held(HeldRequest),
     /// A person has refused it.
     Dismissed,
     /// Nobody has decided it in time.
@@ -162,3 +162,7 @@ pub enum Progress {
         rule: Option<Name>,
     },
 }
+
+/// The former name of [`HeldRequest`].
+#[deprecated(note = "renamed to `HeldRequest`")]
+pub type Held = HeldRequest;

@@ -12,7 +12,7 @@ use serde_json::json;
 
 use crate::key::{PrivateKey, PublicKey};
 use crate::refusal::{Reason, Refusal};
-use crate::values::{Id, Name, Scope, Words};
+use crate::validated::{Action, Id, Message, Name};
 
 /// Largest token, in bytes.
 pub const MAX_SIZE: usize = 16 << 10;
@@ -46,7 +46,7 @@ pub struct Claims {
     pub aud: Name,
     /// The machine that applies it.
     pub sub: Name,
-    pub scope: Scope,
+    pub scope: Action,
     /// The state of the machine that it is for.
     pub expected_state_version: String,
     /// The id of the request.
@@ -55,17 +55,17 @@ pub struct Claims {
     pub iat: i64,
     /// When it expires, in seconds since 1970. It counts for at most [`LIFETIME`] after `iat`.
     pub exp: i64,
-    /// The asker's words.
-    pub why: Words,
+    /// The requester's own words.
+    pub why: Message,
     /// Who asked, unless the signer did.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub asker: Option<Words>,
+    pub asker: Option<Message>,
     /// The rule by which a keeper signed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rule: Option<Name>,
     /// Why the request is held or dismissed.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub note: Option<Words>,
+    pub note: Option<Message>,
     /// The request, if it came signed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub req: Option<String>,

@@ -13,7 +13,7 @@ use futures::{StreamExt, TryStreamExt};
 use hatrack_ops::config::Config;
 use hatrack_ops::protocol::{Call, Query, Reply};
 use hatrack_ops::refusal::Reason;
-use hatrack_ops::values::Name;
+use hatrack_ops::validated::Name;
 use hatrack_service::backoff::ExponentialBackoff;
 use hatrack_service::log::FailureLog;
 use tokio::sync::{Notify, watch};

@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use hatrack_ops::applier::{Applier, Delivery, Step};
 use hatrack_ops::config::Config;
-use hatrack_ops::journal::Now;
+use hatrack_ops::journal::MachineState;
 use hatrack_ops::line::Outcome;
 use hatrack_ops::protocol::{PAGE, Progress, Query, Reply};
 use hatrack_ops::refusal::{Reason, Refusal};
@@ -60,8 +60,8 @@ impl Machine {
     }
 
     /// Works on the journal, and announces the lines that this adds.
-    pub fn with<T>(&self, work: impl FnOnce(&mut Applier<JournalFile>, Now) -> T) -> T {
-        let now = Now {
+    pub fn with<T>(&self, work: impl FnOnce(&mut Applier<JournalFile>, MachineState) -> T) -> T {
+        let state = MachineState {
             time: Timestamp::now(),
             clock_is_adrift: false,
             boot: self.boot.clone(),
@@ -70,7 +70,7 @@ impl Machine {
             stopped: self.config.apply.stop_file.try_exists().unwrap_or(true),
         };
         let mut applier = self.applier.lock().unwrap_or_else(PoisonError::into_inner);
-        let result = work(&mut applier, now);
+        let result = work(&mut applier, state);
         let length = applier.journal().entries().len();
         self.lines.send_if_modified(|lines| std::mem::replace(lines, length) != length);
         result
@@ -93,12 +93,12 @@ impl Machine {
                 _ = timeout(OUTCOME_TIME, lines.changed()).await;
             }
         }
-        self.with(|applier, now| {
+        self.with(|applier, state| {
             // Questions are answered on a full disk too. `watch` reports the failure.
-            _ = applier.catch_up(&now);
+            _ = applier.catch_up(&state);
             let journal = applier.journal();
             match &query {
-                Query::Status => Reply::Status(Box::new(applier.status(&now, root))),
+                Query::Status => Reply::Status(Box::new(applier.status(&state, root))),
                 Query::Lines(after) => {
                     Reply::Lines(journal.entries().iter().skip(*after).take(PAGE).cloned().collect())
                 }
@@ -112,7 +112,7 @@ impl Machine {
         let clock_is_adrift = !claims.is_valid_at(Timestamp::now()) && systemd::clock_is_adrift(bus).await;
         let _units = self.units.lock().await;
         if let Step::Answer(progress) =
-            self.with(|applier, now| applier.deliver(delivery, &Now { clock_is_adrift, ..now }))?
+            self.with(|applier, state| applier.deliver(delivery, &MachineState { clock_is_adrift, ..state }))?
         {
             return Ok(progress);
         }
@@ -124,14 +124,14 @@ impl Machine {
         let systemd = cleared.await.map_err(|error| {
             let hint = "`hatrack-keeper check contract` compares the units with the configuration";
             let refusal = Reason::NoUnit.refusal(format!("{unit} cannot start: {error:#}"), hint);
-            self.with(|applier, now| applier.refuse(delivery, refusal, &now))
+            self.with(|applier, state| applier.refuse(delivery, refusal, &state))
         })?;
         // Once more, because systemd may have taken its time.
-        let answer = self.with(|applier, now| {
-            let now = Now { clock_is_adrift, ..now };
-            match applier.deliver(delivery, &now)? {
+        let answer = self.with(|applier, state| {
+            let state = MachineState { clock_is_adrift, ..state };
+            match applier.deliver(delivery, &state)? {
                 Step::Answer(progress) => Ok(Some(progress)),
-                Step::Start(admitted) => applier.start(admitted, &now).map(|()| None),
+                Step::Start(admitted) => applier.start(admitted, &state).map(|()| None),
             }
         })?;
         if let Some(progress) = answer {
@@ -143,7 +143,7 @@ impl Machine {
             // Only the answer may have been lost. Then, or if this line cannot be written, `watch` finds the outcome.
             if matches!(systemd.end(&unit).await, Ok(Some(end)) if end.invocation.is_none()) {
                 let end = Outcome::Failed.because(&format!("systemd did not start the unit: {error}"));
-                _ = self.with(|applier, now| applier.unit_ended(end, &now));
+                _ = self.with(|applier, state| applier.unit_ended(end, &state));
             }
         }
         Ok(self.with(|applier, _| applier.journal().progress(&claims.jti)))
@@ -163,8 +163,8 @@ impl Machine {
 
     async fn follow_open_run(&self) -> Result<()> {
         let open_unit = || {
-            self.with(|applier, now| {
-                applier.catch_up(&now).map(|()| applier.journal().open_run().map(|run| run.order.scope.unit()))
+            self.with(|applier, state| {
+                applier.catch_up(&state).map(|()| applier.journal().open_run().map(|run| run.order.scope.unit()))
             })
         };
         if open_unit()?.is_none() {
@@ -178,7 +178,7 @@ impl Machine {
             let _units = self.units.lock().await;
             let Some(unit) = open_unit()? else { return Ok(()) };
             if let Some(end) = systemd.end(&unit).await?
-                && self.with(|applier, now| applier.unit_ended(end, &now))?
+                && self.with(|applier, state| applier.unit_ended(end, &state))?
             {
                 tracing::info!(unit, "ended");
                 return systemd.clear(&unit).await;

@@ -18,13 +18,13 @@ impl Endpoints for Machine {
     async fn metrics(&self) -> Result<String, std::fmt::Error> {
         let mut registry = Registry::with_prefix("hatrack_ops");
         let (operations, refusals) = (Labelled::<Counter>::default(), Labelled::<Counter>::default());
-        let status = self.with(|applier, now| {
+        let status = self.with(|applier, state| {
             for (run, outcome) in applier.journal().runs().iter().filter_map(|run| Some((run, run.outcome?))) {
                 let labels =
                     vec![("operation", run.order.scope.operation().to_owned()), ("outcome", outcome.to_string())];
                 operations.get_or_create(&labels).inc();
             }
-            applier.status(&now, false)
+            applier.status(&state, false)
         });
         for (reason, count) in &*self.refusals() {
             refusals.get_or_create(&vec![("reason", reason.clone())]).inc_by(*count);
@@ -53,8 +53,8 @@ impl Endpoints for Machine {
     }
 
     fn problems(&self) -> Vec<String> {
-        self.with(|applier, now| {
-            let stopped = now.stopped.then(|| "operations are stopped".to_owned());
+        self.with(|applier, state| {
+            let stopped = state.stopped.then(|| "operations are stopped".to_owned());
             stopped.into_iter().chain(applier.reserve().err().map(|refusal| refusal.message)).collect()
         })
     }

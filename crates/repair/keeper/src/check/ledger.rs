@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use hatrack_ops::config::Config;
 use hatrack_ops::ledger::Ledger;
 use hatrack_ops::line::Entry;
-use hatrack_ops::values::list;
+use hatrack_ops::validated::list;
 use hatrack_transport::nats::{Nats, Stream};
 use hatrack_transport::{read_journal, socket};
 use jiff::Timestamp;
@@ -52,7 +52,7 @@ async fn content(repository: &Repository<'_>, known_forks: &[String]) -> Result<
     );
     let (head, mut ledger, mut findings) = (head(repository).await?, Ledger::default(), Vec::new());
     for (path, bytes) in repository.journals(&head).await? {
-        findings.extend(ledger.load(&path, &bytes).err().map(|damage| format!("changed: {path}: {damage}")));
+        findings.extend(ledger.load(&path, &bytes).err().map(|corrupt| format!("changed: {path}: {corrupt}")));
     }
     for (commit, path) in repository.removals(&head).await? {
         findings.push(format!("changed: commit {commit:.12} has removed or rewritten lines of {path}"));

@@ -8,7 +8,7 @@ use anyhow::{Result, bail};
 use futures::StreamExt;
 use futures::channel::mpsc;
 use hatrack_ops::line::Entry;
-use hatrack_ops::values::Name;
+use hatrack_ops::validated::Name;
 use hatrack_transport::nats::Nats;
 use hatrack_transport::read_journal;
 

@@ -3,7 +3,7 @@
 use hatrack_fixtures::faketime::shifted;
 use hatrack_fixtures::is_root;
 use hatrack_ops::protocol::{Call, Query};
-use hatrack_ops::values::Scope;
+use hatrack_ops::validated::Action;
 use hatrack_testbed::Program;
 use hatrack_transport::socket;
 use tokio::io::AsyncReadExt;
@@ -34,7 +34,7 @@ async fn each_outcome_comes_with_the_words_of_its_unit() {
         assert!(metrics.contains(line), "{metrics}");
     }
     let escaped = site.ok("systemd-escape --template hatrack-op-restart@.service a-b/c@d:e.f").await;
-    assert_eq!("restart:a-b/c@d:e.f".parse::<Scope>().unwrap().unit(), escaped);
+    assert_eq!("restart:a-b/c@d:e.f".parse::<Action>().unwrap().unit(), escaped);
 }
 
 #[tokio::test]

@@ -4,13 +4,13 @@ use strsim::damerau_levenshtein;
 
 use super::{AutoSign, Policy, is_for};
 use crate::config::Config;
-use crate::values::{Glob, list};
+use crate::validated::{Glob, list};
 
 /// The most edits that count as a typing error.
 const MAX_EDITS: usize = 2;
 
 impl Policy {
-    /// Patterns that match nothing, each with its remedy. Unlike [`Policy::mistakes`], they do not keep a keeper from starting.
+    /// Patterns that match nothing, each with its remedy. Unlike [`Policy::validate`], they do not keep a keeper from starting.
     pub fn unmatched(&self, config: &Config) -> Vec<String> {
         let manual = self.require_manual.iter().flat_map(|rule| &rule.scopes).filter_map(|scope| {
             Some(format!("`{scope}` in require-manual holds nothing here: write `{}`", correction(scope, config)?))
@@ -40,7 +40,7 @@ impl AutoSign {
 }
 
 fn unknown_asker(from: &Glob, config: &Config) -> Option<String> {
-    // `Policy::mistakes` reports other kinds.
+    // `Policy::validate` reports other kinds.
     let name = from.as_str().strip_prefix("persona:").or_else(|| from.as_str().strip_prefix("asker:"))?;
     let personas = config.personas.keys().map(|name| format!("persona:{name}"));
     let known: Vec<_> = personas.chain(config.askers.keys().map(|name| format!("asker:{name}"))).collect();

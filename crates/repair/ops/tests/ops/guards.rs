@@ -53,7 +53,7 @@ fn an_order_fits_one_machine_one_state_and_ten_minutes() {
 fn without_a_clock_the_state_version_decides() {
     let mut machine = Machine::new();
     let (first, second) = (machine.claims(K3S), machine.claims(K3S));
-    (machine.now.time, machine.now.clock_is_adrift) = (jiff::Timestamp::UNIX_EPOCH, true);
+    (machine.state.time, machine.state.clock_is_adrift) = (jiff::Timestamp::UNIX_EPOCH, true);
     assert_eq!(machine.send(Order, &ADA, &first), Ok(None));
     refused(machine.send(Order, &ADA, &second), Reason::StateMoved, "no longer", "ask again");
 }
@@ -68,7 +68,7 @@ fn a_stolen_keeper_key_is_bound_by_the_machine() {
         machine.run(&KEEPER, K3S, Done).unwrap();
     }
     machine.boot();
-    machine.now.time += SignedDuration::from_hours(10_000);
+    machine.state.time += SignedDuration::from_hours(10_000);
     for _ in 0..120 {
         refused(machine.run(&KEEPER, "restart:adb", Done), Reason::Limit, "3 in 1h", "again in 1h");
     }
@@ -80,7 +80,7 @@ fn a_stolen_keeper_key_is_bound_by_the_machine() {
     let of_root = Delivery::of_root(Order, machine.claims(K3S));
     assert_eq!(machine.deliver(&of_root), Ok(None));
     machine.end(Done).unwrap();
-    machine.now.uptime += 3600;
+    machine.state.uptime += 3600;
     for _ in 0..10 {
         machine.run(&KEEPER, K3S, Skipped).unwrap();
     }
@@ -95,7 +95,7 @@ fn two_failures_shut_out_the_keepers_until_a_success() {
     }
     machine.boot();
     refused(machine.run(&KEEPER, K3S, Done), Reason::PersonsOnly, "only persons", "op log");
-    machine.now.uptime += 3600;
+    machine.state.uptime += 3600;
     machine.run(&ADA, K3S, Done).unwrap();
     machine.run(&KEEPER, K3S, Done).unwrap();
 }
@@ -104,11 +104,11 @@ fn two_failures_shut_out_the_keepers_until_a_success() {
 fn a_stop_refuses_everybody_and_voids_earlier_orders() {
     let mut machine = Machine::new();
     let earlier = machine.claims(K3S);
-    machine.now.stopped = true;
+    machine.state.stopped = true;
     refused(machine.run(&ADA, K3S, Done), Reason::Stopped, "stopped on control-1", "op go");
     refused(machine.send(Hold, &KEEPER, &earlier), Reason::Stopped, "stopped", "op go");
     refused(machine.deliver(&Delivery::of_root(Order, earlier.clone())), Reason::Stopped, "stopped", "op go");
-    machine.now.stopped = false;
+    machine.state.stopped = false;
     refused(machine.send(Order, &ADA, &earlier), Reason::StateMoved, "stopped and allowed again", "ask again");
 }
 
@@ -129,7 +129,7 @@ fn only_a_boot_is_the_success_of_a_reboot() {
         let mut machine = Machine::new();
         assert_eq!(machine.run(&ADA, "reboot:now", Done), Ok(false));
         assert_eq!(machine.end(Interrupted), Ok(false), "the shutdown stops the unit");
-        machine.now.uptime += 1800;
+        machine.state.uptime += 1800;
         if boots {
             machine.boot();
         }
@@ -151,7 +151,7 @@ fn held_requests_are_bounded_and_end_once() {
     for (kind, key) in [(Dismissal, &ADA), (Order, &KEEPER), (Hold, &KEEPER)] {
         assert_eq!(machine.send(kind, key, &k3s), Ok(Some(Progress::Dismissed)));
     }
-    machine.now.uptime += 24 * 3600;
+    machine.state.uptime += 24 * 3600;
     assert_eq!(machine.send(Order, &KEEPER, &adb), Ok(Some(Progress::Expired)));
     for (asker, number) in (0..9).flat_map(|asker| (0..9).map(move |number| (asker, number))) {
         let claims =

@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 
 use hatrack_ops::applier::{Applier, Delivery, Step, Store};
 use hatrack_ops::config::Config;
-use hatrack_ops::journal::{Journal, Now};
+use hatrack_ops::journal::{Journal, MachineState};
 use hatrack_ops::key::PrivateKey;
 use hatrack_ops::line::Outcome;
 use hatrack_ops::protocol::Progress;
@@ -66,7 +66,7 @@ impl Store for File {
 pub struct Machine {
     pub applier: Applier<File>,
     pub disk: Rc<RefCell<Disk>>,
-    pub now: Now,
+    pub state: MachineState,
 }
 
 fn unique() -> String {
@@ -83,8 +83,9 @@ impl Machine {
     pub fn with(bytes: Vec<u8>) -> Self {
         let disk = Rc::new(RefCell::new(Disk { bytes, ..Disk::default() }));
         let time = "2030-01-01T00:00:00Z".parse().unwrap();
-        let now = Now { time, clock_is_adrift: false, boot: unique(), uptime: 0, nonce: unique(), stopped: false };
-        Self { applier: open(&disk), disk, now }
+        let state =
+            MachineState { time, clock_is_adrift: false, boot: unique(), uptime: 0, nonce: unique(), stopped: false };
+        Self { applier: open(&disk), disk, state }
     }
 
     pub fn new() -> Self {
@@ -93,28 +94,28 @@ impl Machine {
 
     /// The program dies and starts again.
     pub fn crash(&mut self) {
-        (self.applier, self.now.nonce) = (open(&self.disk), unique());
+        (self.applier, self.state.nonce) = (open(&self.disk), unique());
     }
 
     pub fn boot(&mut self) {
-        (self.now.boot, self.now.uptime) = (unique(), 0);
+        (self.state.boot, self.state.uptime) = (unique(), 0);
         self.crash();
     }
 
     /// Claims for the present state.
     pub fn claims(&mut self, scope: &str) -> Claims {
-        _ = self.applier.catch_up(&self.now);
-        let (now, state) = (self.now.time.as_second(), self.applier.journal().state_version());
-        let claims = json!({"aud": "home", "sub": "control-1", "scope": scope, "expected_state_version": state, "jti": unique(),
+        _ = self.applier.catch_up(&self.state);
+        let (now, version) = (self.state.time.as_second(), self.applier.journal().state_version());
+        let claims = json!({"aud": "home", "sub": "control-1", "scope": scope, "expected_state_version": version, "jti": unique(),
             "iat": now, "exp": now + 600, "why": "it hangs"});
         serde_json::from_value(claims).unwrap()
     }
 
     /// `None` if the unit starts.
     pub fn deliver(&mut self, delivery: &Delivery) -> Result<Option<Progress>, Refusal> {
-        match self.applier.deliver(delivery, &self.now)? {
+        match self.applier.deliver(delivery, &self.state)? {
             Step::Answer(progress) => Ok(Some(progress)),
-            Step::Start(admitted) => self.applier.start(admitted, &self.now).map(|()| None),
+            Step::Start(admitted) => self.applier.start(admitted, &self.state).map(|()| None),
         }
     }
 
@@ -123,7 +124,7 @@ impl Machine {
     }
 
     pub fn end(&mut self, outcome: Outcome) -> Result<bool, Refusal> {
-        self.applier.unit_ended(outcome.because(""), &self.now)
+        self.applier.unit_ended(outcome.because(""), &self.state)
     }
 
     /// Orders an operation that ends so.

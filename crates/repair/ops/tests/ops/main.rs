@@ -2,6 +2,7 @@
 
 #![allow(clippy::panic, clippy::unwrap_used, reason = "a helper of a test fails the test")]
 
+mod deprecated;
 mod guards;
 mod machine;
 mod policy;

@@ -19,7 +19,7 @@ fn manual_rules_come_first_and_no_match_holds() {
     let policy: Policy = toml::from_str(POLICY).unwrap();
     let (sign, hold) =
         (|rule: &str| Judgement::Sign(rule.parse().unwrap()), |why: &str| Judgement::Hold(why.to_owned()));
-    for (asker, machine, scope, is_away, expected) in [
+    for (requester, machine, scope, is_away, expected) in [
         ("persona:otto", "control-1", "restart:adb", true, hold("require-manual: restart:adb")),
         ("persona:otto", "control-1", "restart:adb.service", true, hold("require-manual: restart:adb")),
         ("persona:otto", "control-1", "restart:adb.socket", true, sign("away")),
@@ -45,7 +45,7 @@ fn manual_rules_come_first_and_no_match_holds() {
     ] {
         let (machine, scope) = (machine.parse().unwrap(), scope.parse().unwrap());
         let judged =
-            policy.judge(asker, &machine, &scope, async |_| is_away.then_some(()).ok_or("it answers".to_owned()));
+            policy.judge(requester, &machine, &scope, async |_| is_away.then_some(()).ok_or("it answers".to_owned()));
         assert_eq!(judged.now_or_never(), Some(expected));
     }
 }
@@ -54,7 +54,7 @@ fn manual_rules_come_first_and_no_match_holds() {
 fn each_mistake_of_a_policy_is_named() {
     let mistakes = |text: &str| {
         toml::from_str::<Policy>(text)
-            .map_or_else(|error| error.to_string(), |policy| policy.mistakes(&CONFIG).concat())
+            .map_or_else(|error| error.to_string(), |policy| policy.validate(&CONFIG).concat())
     };
     assert_eq!(mistakes(POLICY), "");
     for (right, wrong, words) in [
@@ -78,13 +78,13 @@ fn each_mistake_of_a_policy_is_named() {
 
 #[test]
 fn each_mistake_of_a_configuration_is_named() {
-    assert!(CONFIG.mistakes().is_empty());
+    assert!(CONFIG.validate().is_empty());
     let mut config = CONFIG.clone();
     let keeper = config.signers.get_mut("keeper").unwrap();
     (keeper.key, keeper.scopes) = (ADA.public(), vec!["*:*".parse().unwrap()]);
     config.keeper = toml::from_str("machines = ['gpu-1']").ok();
     for words in ["names no operation", "ada and keeper have the same key", "only by NATS"] {
-        assert!(config.mistakes().concat().contains(words), "{words}");
+        assert!(config.validate().concat().contains(words), "{words}");
     }
 }
 

@@ -6,7 +6,7 @@ use futures::executor::block_on;
 use hatrack_fixtures::released::{self, Release, is_whole};
 use hatrack_ops::applier::{Applier, Delivery, Step, Store};
 use hatrack_ops::config::Config;
-use hatrack_ops::journal::{Journal, Now};
+use hatrack_ops::journal::{Journal, MachineState};
 use hatrack_ops::line::{Decision, Entry, Event};
 use hatrack_ops::policy::{Judgement, Policy};
 use hatrack_ops::token::{self, Kind};
@@ -56,7 +56,7 @@ impl Store for Nowhere {
 }
 
 /// The machine at the moment of the last line, with the lines before it.
-fn before_last(config: &Config, entries: &[Entry]) -> (Applier<Nowhere>, Now) {
+fn before_last(config: &Config, entries: &[Entry]) -> (Applier<Nowhere>, MachineState) {
     let (last, before) = entries.split_last().unwrap();
     let (boot, uptime) = (before.iter().rev())
         .find_map(|entry| match &entry.line.event {
@@ -64,9 +64,16 @@ fn before_last(config: &Config, entries: &[Entry]) -> (Applier<Nowhere>, Now) {
             _ => None,
         })
         .unwrap();
-    let now = Now { time: last.line.time, clock_is_adrift: false, boot, uptime, nonce: String::new(), stopped: false };
+    let state = MachineState {
+        time: last.line.time,
+        clock_is_adrift: false,
+        boot,
+        uptime,
+        nonce: String::new(),
+        stopped: false,
+    };
     let text: String = before.iter().flat_map(|entry| [&entry.text, "\n"]).collect();
-    (Applier::new(config.clone(), journal(&text), Nowhere), now)
+    (Applier::new(config.clone(), journal(&text), Nowhere), state)
 }
 
 #[test]
@@ -86,10 +93,11 @@ fn each_released_token_leads_to_the_same_line() {
         let mut events: Vec<&str> = Vec::new();
         for (index, entry) in journal.entries().iter().enumerate() {
             let Some(proof) = decision(entry).and_then(|decision| decision.proof.as_ref()) else { continue };
-            let (mut applier, now) = before_last(&config, &journal.entries()[..=index]);
-            if let Ok(Step::Start(admitted)) = applier.deliver(&Delivery::signed(&config, &proof.token).unwrap(), &now)
+            let (mut applier, state) = before_last(&config, &journal.entries()[..=index]);
+            if let Ok(Step::Start(admitted)) =
+                applier.deliver(&Delivery::signed(&config, &proof.token).unwrap(), &state)
             {
-                applier.start(admitted, &now).unwrap();
+                applier.start(admitted, &state).unwrap();
             }
             let [written] = &applier.journal().entries()[index..] else { panic!("no single line for {}", entry.text) };
             is_whole(&fields(entry), &fields(written));
@@ -105,9 +113,9 @@ fn each_released_token_leads_to_the_same_line() {
 fn released_order_is_not_applied_again() {
     for release in released::with(JOURNAL) {
         let (config, journal) = (read(release, "ops.toml"), journal(&release.text(JOURNAL)));
-        let (mut applier, now) = before_last(&config, journal.entries());
+        let (mut applier, state) = before_last(&config, journal.entries());
         for proof in journal.runs().iter().filter_map(|run| run.order.proof.as_ref()) {
-            let step = applier.deliver(&Delivery::signed(&config, &proof.token).unwrap(), &now);
+            let step = applier.deliver(&Delivery::signed(&config, &proof.token).unwrap(), &state);
             assert!(matches!(step, Ok(Step::Answer(_))), "{step:?}");
         }
     }
@@ -117,16 +125,16 @@ fn released_order_is_not_applied_again() {
 fn released_policy_signs_and_holds_the_same_requests() {
     for release in released::with(JOURNAL) {
         let (config, policy): (Config, Policy) = (read(release, "ops.toml"), read(release, "keeper.toml"));
-        assert_eq!([config.mistakes(), policy.mistakes(&config)].concat(), [""; 0]);
+        assert_eq!([config.validate(), policy.validate(&config)].concat(), [""; 0]);
         let (journal, mut judged, mut signed_requests) = (journal(&release.text(JOURNAL)), 0, 0);
         for (index, entry) in journal.entries().iter().enumerate() {
             let Some(decision) = decision(entry).filter(|decision| decision.signer() == "keeper") else { continue };
-            if before_last(&config, &journal.entries()[..=index]).0.journal().is_for_persons_only() {
+            if before_last(&config, &journal.entries()[..=index]).0.journal().is_circuit_open() {
                 continue;
             }
             // The machine had no agent to confirm a condition.
             let judgement =
-                policy.judge(decision.asker(), &config.machine, &decision.scope, async |_| Err(String::new()));
+                policy.judge(decision.requester(), &config.machine, &decision.scope, async |_| Err(String::new()));
             match block_on(judgement) {
                 Judgement::Sign(rule) => assert_eq!(Some(rule), decision.rule),
                 Judgement::Hold(why) => assert!(matches!(entry.line.event, Event::Held(_)), "{why}"),
@@ -137,7 +145,7 @@ fn released_policy_signs_and_holds_the_same_requests() {
             let Some(request) = token::verify(&proof.token, [(proof.key, ())]).unwrap().2.req else { continue };
             let askers = config.askers.iter().map(|(name, asker)| (asker.key, format!("asker:{name}")));
             let (asker, kind, claims) = token::verify(&request, askers).unwrap();
-            assert_eq!((&*asker, kind, &claims.scope), (decision.asker(), Kind::Request, &decision.scope));
+            assert_eq!((&*asker, kind, &claims.scope), (decision.requester(), Kind::Request, &decision.scope));
             signed_requests += 1;
         }
         assert!(judged > signed_requests && signed_requests > 0);
@@ -149,7 +157,7 @@ fn files_that_a_released_flake_rendered_have_the_same_meaning() {
     for release in released::with("repair/nixos") {
         let (config, policy): (Config, Policy) = (read(release, "nixos/ops.toml"), read(release, "nixos/keeper.toml"));
         let connected: Config = read(release, "nixos/ops-with-nats.toml");
-        assert_eq!([config.mistakes(), connected.mistakes(), policy.mistakes(&config)].concat(), [""; 0]);
+        assert_eq!([config.validate(), connected.validate(), policy.validate(&config)].concat(), [""; 0]);
         // The flake leaves the paths to the defaults, and the files of a machine are there.
         let (keeper, agent, ledger) = (config.keeper.unwrap(), config.agent.unwrap(), connected.ledger.unwrap());
         let (apply, nats) = (config.apply, connected.nats.unwrap());

@@ -41,7 +41,7 @@ impl World {
         let (count, index) = (self.machines.len(), fastrand::usize(..self.machines.len()));
         let (machine, starts) = &mut self.machines[index];
         if self.without == Some(Safeguard::Nonce) {
-            machine.now.nonce.clear();
+            machine.state.nonce.clear();
         }
         machine.disk.borrow_mut().is_full = chance(5);
         // Lines are shorter than the larger of these numbers: then all is written, and only the flush fails.
@@ -63,18 +63,18 @@ impl World {
             44..46 if count < 3 => {
                 let mut copy = (Machine::with(machine.disk.borrow().bytes.clone()), starts.clone());
                 if self.without == Some(Safeguard::BootId) {
-                    copy.0.now = machine.now.clone();
+                    copy.0.state = machine.state.clone();
                 }
                 self.machines.push(copy);
             }
             46..49 => {
-                machine.now.time += SignedDuration::from_hours(fastrand::i64(-50_000..50_000));
-                machine.now.clock_is_adrift = chance(70);
+                machine.state.time += SignedDuration::from_hours(fastrand::i64(-50_000..50_000));
+                machine.state.clock_is_adrift = chance(70);
             }
             49..53 => {
                 let seconds = fastrand::u64(..3000);
                 self.seconds += seconds;
-                self.machines.iter_mut().for_each(|(machine, _)| machine.now.uptime += seconds);
+                self.machines.iter_mut().for_each(|(machine, _)| machine.state.uptime += seconds);
             }
             _ => return self.deliver(index),
         }
@@ -86,10 +86,10 @@ impl World {
         let oldest = if chance(70) { self.orders.len().saturating_sub(2) } else { 0 };
         let Some(order) = fastrand::choice(oldest..self.orders.len()) else { return Ok(()) };
         let (machine, starts) = &mut self.machines[index];
-        let Ok(Step::Start(admitted)) = machine.applier.deliver(&self.orders[order], &machine.now) else {
+        let Ok(Step::Start(admitted)) = machine.applier.deliver(&self.orders[order], &machine.state) else {
             return Ok(());
         };
-        let is_written = !chance(10) && machine.applier.start(admitted, &machine.now).is_ok();
+        let is_written = !chance(10) && machine.applier.start(admitted, &machine.state).is_ok();
         let unit_starts = self.without == Some(Safeguard::LineFirst) || is_written && !chance(10);
         if chance(if unit_starts { 10 } else { 70 }) {
             if chance(50) { machine.boot() } else { machine.crash() }

@@ -7,7 +7,7 @@ use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
 use hatrack_ops::key::{KeyError, PrivateKey, PublicKey};
 use hatrack_ops::refusal::Reason;
 use hatrack_ops::token::{Kind, assemble, verify};
-use hatrack_ops::values::{Glob, Name, Scope, Words};
+use hatrack_ops::validated::{Action, Glob, Message, Name};
 use serde_json::json;
 
 use crate::guards::refused;
@@ -90,10 +90,10 @@ fn a_token_is_not_valid_before_its_nbf() {
         // As a keeper passes a request on.
         machine.send(kind, &ADA, &claims)
     };
-    refused(send(|now| json!(now + 61)), Reason::OutOfTime, "not valid at", "ask again");
+    refused(send(|state| json!(state + 61)), Reason::OutOfTime, "not valid at", "ask again");
     refused(send(|_| json!(1e300)), Reason::OutOfTime, "not valid at", "ask again");
     refused(send(|_| json!("tomorrow")), Reason::Malformed, "invalid type", "docs/orders.md");
-    assert_eq!(send(|now| json!(now + 60)), Ok(None));
+    assert_eq!(send(|state| json!(state + 60)), Ok(None));
 }
 
 #[test]
@@ -141,17 +141,17 @@ fn texts_that_could_be_more_than_text_are_refused() {
         &"a".repeat(81),
         &format!("a{}", "-".repeat(70)),
     ] {
-        assert!(format!("restart:{argument}").parse::<Scope>().is_err(), "{argument}");
+        assert!(format!("restart:{argument}").parse::<Action>().is_err(), "{argument}");
     }
     for name in ["", "a.b", ">", "-a", "a/b", "A"] {
         assert!(name.parse::<Name>().is_err(), "{name}");
     }
     for words in [" ", "a\nb", "\x1b[2J", "\u{9b}2J", "a\u{202e}b", &"ä".repeat(301)] {
-        assert!(words.parse::<Words>().is_err(), "{words:?}");
+        assert!(words.parse::<Message>().is_err(), "{words:?}");
     }
-    assert!("a\u{200b}b".parse::<Words>().is_ok(), "a journal may have it");
-    assert_eq!(Words::lossy("a\n\u{202e}\u{200b}").unwrap().as_str(), r"a \u{202e}\u{200b}");
-    assert_eq!(Words::lossy(&"ä".repeat(301)), Some("ä".repeat(300).parse().unwrap()));
+    assert!("a\u{200b}b".parse::<Message>().is_ok(), "a journal may have it");
+    assert_eq!(Message::lossy("a\n\u{202e}\u{200b}").unwrap().as_str(), r"a \u{202e}\u{200b}");
+    assert_eq!(Message::lossy(&"ä".repeat(301)), Some("ä".repeat(300).parse().unwrap()));
 }
 
 /// The unit of an operation matches its argument again, in bash.

@@ -13,7 +13,7 @@ use async_nats::jetstream::stream::{self, LastRawMessageErrorKind, RetentionPoli
 use futures::{StreamExt, TryStreamExt};
 use hatrack_ops::line::Entry;
 use hatrack_ops::token::LIFETIME;
-use hatrack_ops::values::Name;
+use hatrack_ops::validated::Name;
 
 use super::Nats;
 

@@ -60,23 +60,23 @@ checked_text!(
     Name, is_name, "a name of at most 63 lower-case letters, digits and dashes"
 );
 checked_text!(
-    /// Identifies a request, from the asker to the ledger.
+    /// Identifies a request, from the requester to the ledger.
     Id, is_id, "an id of 8 to 63 lower-case letters, digits and dashes"
 );
 checked_text!(
-    /// An operation with its argument: `restart:k3s.service`.
-    Scope, is_scope, "NAME:ARGUMENT, such as restart:k3s.service; the argument has at most 80 letters, digits and . _ : / @ -"
+    /// An operation with its argument: `restart:k3s.service`. Tokens, journals and settings call it `scope`.
+    Action, is_action, "NAME:ARGUMENT, such as restart:k3s.service; the argument has at most 80 letters, digits and . _ : / @ -"
 );
 checked_text!(
     /// A text in which `*` stands for any characters.
     Glob, is_glob, "a pattern of letters, digits, . _ : / @ - and *"
 );
 checked_text!(
-    /// Somebody's own words.
-    Words, is_words, "one line of 1 to 300 characters, without control characters"
+    /// One line of free text, such as the reason for a request.
+    Message, is_message, "one line of 1 to 300 characters, without control characters"
 );
 
-const MAX_WORDS: usize = 300;
+const MAX_MESSAGE: usize = 300;
 
 /// systemd.unit(5).
 const MAX_UNIT_NAME: usize = 255;
@@ -95,7 +95,7 @@ fn is_plain(character: char) -> bool {
     character.is_ascii_alphanumeric() || "._:/@-".contains(character)
 }
 
-fn is_scope(text: &str) -> bool {
+fn is_action(text: &str) -> bool {
     text.split_once(':').is_some_and(|(operation, argument)| {
         is_name(operation)
             && argument.len() <= 80
@@ -110,13 +110,13 @@ fn is_glob(text: &str) -> bool {
     !text.is_empty() && text.chars().all(|character| is_plain(character) || character == '*')
 }
 
-/// The characters that no journal contains. More cannot be refused, because journals must stay readable: readers clean the words that they show.
+/// The characters that no journal contains. More cannot be refused, because journals must stay readable: readers clean the messages that they show.
 fn is_control(character: char) -> bool {
     character.is_control() || matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-fn is_words(text: &str) -> bool {
-    !text.trim().is_empty() && text.chars().count() <= MAX_WORDS && !text.contains(is_control)
+fn is_message(text: &str) -> bool {
+    !text.trim().is_empty() && text.chars().count() <= MAX_MESSAGE && !text.contains(is_control)
 }
 
 /// The instance is escaped as by systemd-escape(1).
@@ -132,7 +132,7 @@ fn unit(operation: &str, argument: &str) -> String {
     unit + ".service"
 }
 
-impl Scope {
+impl Action {
     /// The part before the colon.
     pub fn operation(&self) -> &str {
         self.0.split_once(':').unwrap_or_default().0
@@ -184,10 +184,10 @@ pub fn any_matches(globs: &[Glob], text: &str) -> bool {
     globs.iter().any(|glob| glob.matches(text))
 }
 
-impl Words {
+impl Message {
     /// Any text, cleaned and then cut. `None` if nothing is left.
     pub fn lossy(text: &str) -> Option<Self> {
-        clean(text).trim().chars().take(MAX_WORDS).collect::<String>().try_into().ok()
+        clean(text).trim().chars().take(MAX_MESSAGE).collect::<String>().try_into().ok()
     }
 }
 
