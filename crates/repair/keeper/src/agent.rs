@@ -15,17 +15,17 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
-const MAX_PAGE: usize = 1 << 20;
+const MAX_BODY: usize = 1 << 20;
 
-/// Whether a page of the agent reports success, and its text.
-pub async fn page(agent: &Agent, path: &str) -> Result<(bool, String)> {
+/// Whether the status is a success, and the body.
+pub async fn http_get(agent: &Agent, path: &str) -> Result<(bool, String)> {
     let get = async {
         let stream = TokioIo::new(TcpStream::connect(agent.address).await?);
         let (mut sender, connection) = hyper::client::conn::http1::handshake(stream).await?;
         tokio::spawn(connection);
         let request = http::Request::get(path).header(http::header::HOST, "localhost").body(String::new())?;
         let (head, body) = sender.send_request(request).await?.into_parts();
-        let body = Limited::new(body, MAX_PAGE).collect().await.map_err(|error| anyhow!(error))?;
+        let body = Limited::new(body, MAX_BODY).collect().await.map_err(|error| anyhow!(error))?;
         anyhow::Ok((head.status.is_success(), String::from_utf8_lossy(&body.to_bytes()).into_owned()))
     };
     timeout(TIMEOUT, get).await.unwrap_or_else(|late| Err(late.into())).context("the agent does not answer")
@@ -51,7 +51,7 @@ struct Worn {
 /// Whether somebody wears a hat on this machine, with its full authority.
 pub async fn wears(agent: &Agent, spiffe_id: &str, hat: &Name) -> Result<bool> {
     // The files of an agent that has died stay, however long ago the hat has ended.
-    page(agent, "/healthz").await?;
+    http_get(agent, "/healthz").await?;
     let folder = agent.hats.join(hat.as_str());
     let read = || {
         for entry in fs::read_dir(&folder)? {

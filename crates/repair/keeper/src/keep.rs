@@ -1,8 +1,8 @@
 //! The keeper: turns each request into an order or a hold. Both go into the journal of the machine concerned, so the keeper stores nothing,
 //! and held requests can be signed while it is stopped.
 
-mod askers;
-mod turn;
+mod disruption_lock;
+mod requesters;
 
 use std::cell::RefCell;
 use std::convert::Infallible;
@@ -21,8 +21,8 @@ use hatrack_transport::nats::{Nats, Stream};
 use hatrack_transport::socket;
 use jiff::Timestamp;
 
-use self::askers::{Asker, Askers, Quota};
-use self::turn::Turn;
+use self::disruption_lock::DisruptionLock;
+use self::requesters::{Quota, Requester, Requesters};
 use crate::{agent, settings};
 
 struct Keeper<'a> {
@@ -30,7 +30,7 @@ struct Keeper<'a> {
     settings: &'a config::Keeper,
     policy: Policy,
     key: PrivateKey,
-    askers: Askers<'a>,
+    requesters: Requesters<'a>,
     /// The newest connection.
     nats: RefCell<Option<Nats>>,
 }
@@ -43,7 +43,7 @@ pub async fn run(config: &Config) -> Result<Infallible> {
         policy: settings::valid_policy(&settings.policy, config)?,
         key: key(config, settings)
             .with_context(|| format!("failed to use the key `{}`", settings.key_file.display()))?,
-        askers: Askers::new(config, settings.requests_per_minute),
+        requesters: Requesters::new(config, settings.requests_per_minute),
         nats: RefCell::default(),
     };
     let listener = socket::listen(&settings.socket).await?;
@@ -93,7 +93,7 @@ impl Keeper<'_> {
 
     async fn answer(&self, call: Call, user: u32) -> Result<Reply> {
         match call {
-            Call::Ask(claims) => self.take(&self.askers.by_user(user)?, Claims { req: None, ..*claims }).await,
+            Call::Ask(claims) => self.take(&self.requesters.by_user(user)?, Claims { req: None, ..*claims }).await,
             Call::Request(token) => self.take_signed(token).await,
             Call::Forward(machine, query) => {
                 self.keeps(&self.config.workspace, &machine)?;
@@ -106,8 +106,8 @@ impl Keeper<'_> {
     }
 
     async fn take_signed(&self, token: String) -> Result<Reply> {
-        let (asker, claims) = self.askers.by_token(&token)?;
-        self.take(&asker, Claims { req: Some(token), ..claims }).await
+        let (requester, claims) = self.requesters.by_token(&token)?;
+        self.take(&requester, Claims { req: Some(token), ..claims }).await
     }
 
     fn keeps(&self, workspace: &Name, machine: &Name) -> Result<(), Refusal> {
@@ -121,15 +121,15 @@ impl Keeper<'_> {
     }
 
     /// Id, times and state version stay those of the request, so a request that comes again gives the same order.
-    async fn take(&self, asker: &Asker<'_>, request: Claims) -> Result<Reply> {
+    async fn take(&self, requester: &Requester<'_>, request: Claims) -> Result<Reply> {
         self.keeps(&request.aud, &request.sub)?;
-        self.count(asker, &request).await?;
-        let claims = Claims { asker: Message::lossy(&asker.name), rule: None, note: None, ..request };
+        self.count(requester, &request).await?;
+        let claims = Claims { asker: Message::lossy(&requester.name), rule: None, note: None, ..request };
         let confirm = async |condition: &Condition| {
-            self.confirm(condition, asker, &claims.sub).await.map_err(|error| format!("{error:#}"))
+            self.confirm(condition, requester, &claims.sub).await.map_err(|error| format!("{error:#}"))
         };
-        let judgement = self.policy.judge(&asker.name, &claims.sub, &claims.scope, confirm).await;
-        tracing::info!(id = %claims.jti, asker = asker.name, scope = %claims.scope, ?judgement, "judged");
+        let judgement = self.policy.judge(&requester.name, &claims.sub, &claims.scope, confirm).await;
+        tracing::info!(id = %claims.jti, asker = requester.name, scope = %claims.scope, ?judgement, "judged");
         match judgement {
             Judgement::Sign(rule) => Box::pin(self.order(claims, rule)).await,
             Judgement::Hold(why) => self.hold(claims, &why).await,
@@ -137,10 +137,10 @@ impl Keeper<'_> {
     }
 
     /// Journals show signed requests, so anybody may send one again, also to a keeper that has started since. That must not use up
-    /// its asker's limit. The asker, in turn, may sign new requests with a known id.
-    async fn count(&self, asker: &Asker<'_>, request: &Claims) -> Result<()> {
+    /// its requester's limit. The requester, in turn, may sign new requests with a known id.
+    async fn count(&self, requester: &Requester<'_>, request: &Claims) -> Result<()> {
         let mut quota = Quota::New;
-        if request.req.is_some() && !self.askers.has_counted(asker, request) {
+        if request.req.is_some() && !self.requesters.has_counted(requester, request) {
             let progress = self.call(&request.sub, &Call::Query(Query::Progress(request.jti.clone()))).await?;
             if progress.progress()? != Progress::Unknown {
                 quota = Quota::KnownId;
@@ -148,20 +148,20 @@ impl Keeper<'_> {
                 quota = Quota::Expired;
             }
         }
-        Ok(self.askers.count(asker, request, quota, Instant::now())?)
+        Ok(self.requesters.count(requester, request, quota, Instant::now())?)
     }
 
     /// Fails unless the condition is known to be met.
-    async fn confirm(&self, condition: &Condition, asker: &Asker<'_>, machine: &Name) -> Result<()> {
+    async fn confirm(&self, condition: &Condition, requester: &Requester<'_>, machine: &Name) -> Result<()> {
         ensure!(*machine == self.config.machine, "a keeper sees that only on its own machine");
         let agent = self.config.agent.as_ref().context("this machine has no agent that could tell")?;
         match condition {
             Condition::ApiAway => {
-                let away = agent::api_away(agent, &agent::page(agent, "/metrics").await?.1)?;
+                let away = agent::api_away(agent, &agent::http_get(agent, "/metrics").await?.1)?;
                 ensure!(away.is_some(), "the API server has not been away for {}", agent.api_away_after);
             }
             Condition::Hat(hat) => {
-                let id = asker.spiffe_id.with_context(|| format!("{} has no spiffeID", asker.name))?;
+                let id = requester.spiffe_id.with_context(|| format!("{} has no spiffeID", requester.name))?;
                 ensure!(agent::wears(agent, id, hat).await?, "{id} does not wear it here");
             }
         }
@@ -174,18 +174,18 @@ impl Keeper<'_> {
         if status.persons_only {
             return self.hold(claims, "the last two operations did not succeed").await;
         }
-        let mut turn = None;
+        let mut lock = None;
         if status.operations.get(claims.scope.operation()).is_some_and(|operation| operation.disruptive) {
-            match async { Turn::take(self.nats()?, &claims).await }.await {
-                Ok(taken) => turn = Some(taken),
+            match async { DisruptionLock::acquire(self.nats()?, &claims).await }.await {
+                Ok(acquired) => lock = Some(acquired),
                 Err(error) => return self.hold(claims, &format!("keepers take turns at this, and {error:#}")).await,
             }
         }
         let order = Claims { rule: Some(rule), ..claims.clone() }.sign(Kind::Order, &self.key);
         let reply = self.call(machine, &Call::Deliver(order)).await?;
-        if let Some(turn) = turn.filter(|_| !matches!(reply, Reply::Progress(Progress::Running) | Reply::Unanswered(_)))
+        if let Some(lock) = lock.filter(|_| !matches!(reply, Reply::Progress(Progress::Running) | Reply::Unanswered(_)))
         {
-            turn.give_back().await;
+            lock.release().await;
         }
         Ok(reply)
     }

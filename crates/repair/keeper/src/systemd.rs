@@ -24,7 +24,7 @@ type Row = (String, String, String, String, String, String, OwnedObjectPath, u32
 
 struct Unit {
     is_loaded: bool,
-    is_at_work: bool,
+    is_busy: bool,
     state: String,
     path: OwnedObjectPath,
 }
@@ -47,19 +47,19 @@ impl Systemd {
         let mut rows: Vec<Row> = self.manager("ListUnitsByNames", &(vec![name],)).await?.body().deserialize()?;
         let (_, _, load, state, _, _, path, job, ..) =
             rows.pop().context("systemd does not take the name of the unit")?;
-        let is_at_work = job != 0 || !["active", "inactive", "failed"].contains(&state.as_str());
-        Ok(Unit { is_loaded: load == "loaded", is_at_work, state, path })
+        let is_busy = job != 0 || !["active", "inactive", "failed"].contains(&state.as_str());
+        Ok(Unit { is_loaded: load == "loaded", is_busy, state, path })
     }
 
     /// Removes the outcome of a unit's last run, which could otherwise pass for that of the next.
     pub async fn clear(&self, name: &str) -> Result<()> {
         let mut unit = self.unit(name).await?;
-        ensure!(!unit.is_at_work, "somebody has started it by hand, and it still runs");
+        ensure!(!unit.is_busy, "somebody has started it by hand, and it still runs");
         let began = Instant::now();
         while unit.state != "inactive" {
             match unit.state.as_str() {
                 _ if began.elapsed() > TIMEOUT => bail!("its last run does not stop"),
-                _ if unit.is_at_work => sleep(Duration::from_millis(10)).await,
+                _ if unit.is_busy => sleep(Duration::from_millis(10)).await,
                 "failed" => _ = self.manager("ResetFailedUnit", &(name,)).await?,
                 _ => _ = self.manager("StopUnit", &(name, "replace")).await?,
             }
@@ -74,9 +74,9 @@ impl Systemd {
     }
 
     /// How a unit has ended; `None` while it runs. The result of its job would not do: a job whose `Condition…=` is unmet counts as done.
-    pub async fn end(&self, name: &str) -> Result<Option<End>> {
+    pub async fn unit_result(&self, name: &str) -> Result<Option<End>> {
         let unit = self.unit(name).await?;
-        if unit.is_at_work {
+        if unit.is_busy {
             return Ok(None);
         }
         // All interfaces in one call, so that the properties are of one moment.
@@ -119,7 +119,7 @@ impl Systemd {
 }
 
 /// Whether systemd-timedated says that the clock is not synchronized. Without its answer the clock counts as right, so that tokens expire.
-pub async fn clock_is_adrift(bus: &str) -> bool {
+pub async fn clock_unsynchronized(bus: &str) -> bool {
     const TIMEDATE: &str = "org.freedesktop.timedate1";
     let synchronized = async {
         let (Systemd(bus), property) = (Systemd::connect(bus).await?, (TIMEDATE, "NTPSynchronized"));

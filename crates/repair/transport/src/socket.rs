@@ -56,7 +56,7 @@ pub async fn serve(listener: UnixListener, answer: impl AsyncFn(Call, u32) -> Re
                     let count = open.entry(user).or_default();
                     if *count < CONNECTIONS_OF_A_USER {
                         *count += 1;
-                        connections.push(converse(stream, user, &answer));
+                        connections.push(handle_connection(stream, user, &answer));
                     }
                 }
                 Err(error) => {
@@ -69,7 +69,7 @@ pub async fn serve(listener: UnixListener, answer: impl AsyncFn(Call, u32) -> Re
 }
 
 /// Returns `user` when the connection has ended.
-async fn converse(stream: UnixStream, user: u32, answer: &impl AsyncFn(Call, u32) -> Reply) -> u32 {
+async fn handle_connection(stream: UnixStream, user: u32, answer: &impl AsyncFn(Call, u32) -> Reply) -> u32 {
     let mut stream = BufReader::new(stream);
     let reply = match timeout(CALLER_TIME, framing::read(&mut stream, MAX_CALL)).await {
         Ok(Ok(Some(call))) => answer(call, user).await,

@@ -8,7 +8,7 @@ use hatrack_transport::nats::{Nats, Stream};
 use super::machine::Machine;
 
 /// Time after which an idle machine looks whether the stream still has its lines.
-const ROUND: std::time::Duration = std::time::Duration::from_secs(30);
+const RECHECK_INTERVAL: std::time::Duration = std::time::Duration::from_secs(30);
 
 pub async fn publish(machine: &Machine, nats: &Nats) -> Result<Infallible> {
     let name = &machine.config.machine;
@@ -25,6 +25,6 @@ pub async fn publish(machine: &Machine, nats: &Nats) -> Result<Infallible> {
             nats.publish_line(name, &entry).await?;
             published += 1;
         }
-        _ = tokio::time::timeout(ROUND, lines.changed()).await;
+        _ = tokio::time::timeout(RECHECK_INTERVAL, lines.changed()).await;
     }
 }

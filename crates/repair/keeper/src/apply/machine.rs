@@ -109,11 +109,11 @@ impl Machine {
 
     pub async fn deliver(&self, delivery: &Delivery) -> Result<Progress, Refusal> {
         let (claims, bus) = (delivery.claims(), &self.config.apply.bus);
-        let clock_is_adrift = !claims.is_valid_at(Timestamp::now()) && systemd::clock_is_adrift(bus).await;
+        let clock_unsynchronized = !claims.is_valid_at(Timestamp::now()) && systemd::clock_unsynchronized(bus).await;
         let _units = self.units.lock().await;
-        if let Step::Answer(progress) =
-            self.with(|applier, state| applier.deliver(delivery, &MachineState { clock_is_adrift, ..state }))?
-        {
+        if let Step::Answer(progress) = self.with(|applier, state| {
+            applier.deliver(delivery, &MachineState { clock_is_adrift: clock_unsynchronized, ..state })
+        })? {
             return Ok(progress);
         }
         let unit = claims.scope.unit();
@@ -128,7 +128,7 @@ impl Machine {
         })?;
         // Once more, because systemd may have taken its time.
         let answer = self.with(|applier, state| {
-            let state = MachineState { clock_is_adrift, ..state };
+            let state = MachineState { clock_is_adrift: clock_unsynchronized, ..state };
             match applier.deliver(delivery, &state)? {
                 Step::Answer(progress) => Ok(Some(progress)),
                 Step::Start(admitted) => applier.start(admitted, &state).map(|()| None),
@@ -141,7 +141,7 @@ impl Machine {
         if let Err(error) = systemd.start(&unit).await {
             tracing::warn!(%error, unit, "failed to start");
             // Only the answer may have been lost. Then, or if this line cannot be written, `watch` finds the outcome.
-            if matches!(systemd.end(&unit).await, Ok(Some(end)) if end.invocation.is_none()) {
+            if matches!(systemd.unit_result(&unit).await, Ok(Some(end)) if end.invocation.is_none()) {
                 let end = Outcome::Failed.because(&format!("systemd did not start the unit: {error}"));
                 _ = self.with(|applier, state| applier.unit_ended(end, &state));
             }
@@ -177,7 +177,7 @@ impl Machine {
             pause = (pause * 3 / 2).min(PAUSES.1);
             let _units = self.units.lock().await;
             let Some(unit) = open_unit()? else { return Ok(()) };
-            if let Some(end) = systemd.end(&unit).await?
+            if let Some(end) = systemd.unit_result(&unit).await?
                 && self.with(|applier, state| applier.unit_ended(end, &state))?
             {
                 tracing::info!(unit, "ended");

@@ -27,7 +27,7 @@ pub async fn check(config: &Config) -> Vec<String> {
 async fn of_agent(config: &Config) -> Result<Vec<String>> {
     let Some(agent) = &config.agent else { return Ok(Vec::new()) };
     let ((_, metrics), (is_ready, problems)) =
-        (agent::page(agent, "/metrics").await?, agent::page(agent, "/readyz").await?);
+        (agent::http_get(agent, "/metrics").await?, agent::http_get(agent, "/readyz").await?);
     let describe = |away: std::time::Duration| format!("api-away: no answer for {}", Period::from_secs(away.as_secs()));
     let mut findings =
         or_error("unknown", agent::api_away(agent, &metrics).map(|away| away.map(describe).into_iter().collect()));

@@ -180,7 +180,7 @@ async fn keepers_take_turns_at_disruptive_operations() {
             programs.last().unwrap().says("reading from NATS").await;
         }
     }
-    // A refused order gives its turn back.
+    // A refused order releases the lock.
     two.says("otto op ask risky:a --why x --state old", 1, "no longer in the state").await;
     one.ok("otto op ask risky:wait --why x --no-wait").await;
     two.says("otto op ask risky:b --why x", 1, "risky:wait on control-1 has no outcome yet").await;

@@ -18,9 +18,9 @@ use hatrack_ops::validated::Name;
 use super::Nats;
 
 /// Time after which a message without an acknowledgement comes again, and an idle consumer is looked for.
-const ROUND: Duration = Duration::from_secs(5);
+const ACK_WAIT: Duration = Duration::from_secs(5);
 
-/// A stream. Its subjects are `ops.WORD.WORKSPACE.*`.
+/// A stream. Its subjects are `ops.TOKEN.WORKSPACE.*`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stream {
     /// `pending`: a queue of signed requests for each machine.
@@ -36,7 +36,7 @@ pub enum Stream {
 impl Stream {
     const ALL: [Self; 4] = [Self::Requests, Self::Orders, Self::Audit, Self::Turn];
 
-    fn word(self) -> &'static str {
+    fn subject_token(self) -> &'static str {
         match self {
             Self::Requests => "pending",
             Self::Orders => "cmd",
@@ -48,11 +48,11 @@ impl Stream {
 
 impl Nats {
     fn name(&self, stream: Stream) -> String {
-        format!("ops-{}-{}", stream.word(), self.workspace)
+        format!("ops-{}-{}", stream.subject_token(), self.workspace)
     }
 
     fn subject(&self, stream: Stream, last: &str) -> String {
-        format!("ops.{}.{}.{last}", stream.word(), self.workspace)
+        format!("ops.{}.{}.{last}", stream.subject_token(), self.workspace)
     }
 
     fn settings(&self, stream: Stream) -> stream::Config {
@@ -162,7 +162,7 @@ impl Nats {
         let settings = pull::Config {
             durable_name: machine.map(ToString::to_string),
             filter_subject: machine.map(|machine| self.subject(stream, machine.as_str())).unwrap_or_default(),
-            ack_wait: ROUND,
+            ack_wait: ACK_WAIT,
             max_ack_pending: -1,
             inactive_threshold: if machine.is_some() { Duration::ZERO } else { Duration::from_mins(5) },
             ..pull::Config::default()
@@ -171,7 +171,7 @@ impl Nats {
         let mut consumer = self.explained(created).await?;
         tracing::info!(stream = self.name(stream), "reading from NATS");
         loop {
-            match consumer.batch().max_messages(1).expires(ROUND).messages().await?.next().await {
+            match consumer.batch().max_messages(1).expires(ACK_WAIT).messages().await?.next().await {
                 Some(message) => {
                     let message = message.map_err(|error| anyhow!(error))?;
                     if take(&message).await? {

@@ -10,15 +10,15 @@ use jiff::Timestamp;
 
 const SUBJECT: &str = "last";
 
-pub struct Turn {
+pub struct DisruptionLock {
     nats: Nats,
-    /// Number of the message; `None` if an earlier delivery of the request has taken the turn.
+    /// Number of the message; `None` if an earlier delivery of the request has acquired the lock.
     number: Option<u64>,
 }
 
-impl Turn {
+impl DisruptionLock {
     /// The error says what is in the way.
-    pub async fn take(nats: Nats, request: &Claims) -> Result<Self> {
+    pub async fn acquire(nats: Nats, request: &Claims) -> Result<Self> {
         ensure!(request.is_valid_at(Timestamp::now()), "the request is not valid by the keeper's clock");
         let (number, last) =
             nats.last(Stream::Turn, SUBJECT).await.context("NATS does not answer")?.unwrap_or_default();
@@ -34,8 +34,8 @@ impl Turn {
         Ok(Self { nats, number: Some(number.context("another keeper may have been faster")?) })
     }
 
-    /// For an order that started nothing. If this fails, the turn ends when the order expires.
-    pub async fn give_back(self) {
+    /// For an order that started nothing. If this fails, the lock is free when the order expires.
+    pub async fn release(self) {
         if let Some(number) = self.number {
             _ = self.nats.replace(Stream::Turn, SUBJECT, number, "").await;
         }
