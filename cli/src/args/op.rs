@@ -63,7 +63,8 @@ pub enum OpVerb {
     /// Stop operations, personas and keeper, at once and over reboots; needs root
     Stop,
     /// Allow operations again; needs root
-    Go,
+    #[command(alias = "go")]
+    Resume,
     /// Pass calls from standard input to this machine: the other end of ssh
     #[command(hide = true)]
     Relay,

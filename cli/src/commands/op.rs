@@ -24,7 +24,7 @@ pub async fn run(Op { verb, target }: &Op, printer: &Printer) -> Result<Exit> {
         OpVerb::Sign(options) => decide::sign(target, options, printer).await,
         OpVerb::Refuse(options) => decide::refuse(target, options, printer).await,
         OpVerb::Stop => stop::stop(target, printer).await,
-        OpVerb::Go => stop::go(target, printer).await,
+        OpVerb::Resume => stop::resume(target, printer).await,
         OpVerb::Relay => relay(printer).await,
     }
 }

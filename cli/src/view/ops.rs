@@ -44,7 +44,7 @@ pub fn progress(id: &Id, progress: &Progress, action: Option<&Action>, on: &str)
 
 fn activity(status: &Status) -> String {
     match &status.running {
-        _ if status.stopped => "stopped, until `hatrack op go`".to_owned(),
+        _ if status.stopped => "stopped, until `hatrack op resume`".to_owned(),
         Some(scope) => format!("running {scope}"),
         None if status.persons_only => "idle; after two failures it takes only orders of persons".to_owned(),
         None => "idle".to_owned(),

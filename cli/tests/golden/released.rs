@@ -53,7 +53,7 @@ fn answer(session: &Session, line: &str, code: i32) -> Value {
 
 #[test]
 fn released_commands_and_options_still_exist() {
-    must_have("hatrack.txt", &released::usage(Path::new(HATRACK)));
+    must_have("hatrack.txt", &released::usage_with_aliases(Path::new(HATRACK), &[("op go", "op resume")]));
 }
 
 #[test]

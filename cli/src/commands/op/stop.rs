@@ -1,5 +1,5 @@
-//! `hatrack op stop` and `go`. They need none of hatrack's services: the units of operations, personas and keeper have a condition on a
-//! file of root's. NixOS can neither disable nor mask a unit while it runs.
+//! `hatrack op stop` and `resume`. They need none of hatrack's services: the units of operations, personas and keeper have a condition on
+//! a file of root's. NixOS can neither disable nor mask a unit while it runs.
 
 use std::fs::{self, File};
 use std::io;
@@ -45,11 +45,14 @@ pub async fn stop(target: &OpTarget, printer: &Printer) -> Result<Exit> {
     if let Some(config) = config {
         record(config).await;
     }
-    printer.ok(&format!("operations, personas and keeper are stopped{on}, also after a reboot, until `hatrack op go`"));
+    printer.ok(&format!(
+        "operations, personas and keeper are stopped{on}, also after a reboot, until `hatrack op resume`"
+    ));
     Ok(Exit::Success)
 }
 
-pub async fn go(target: &OpTarget, printer: &Printer) -> Result<Exit> {
+pub async fn resume(target: &OpTarget, printer: &Printer) -> Result<Exit> {
+    // The other machine may run a release that knows only the old name.
     if let Some(exit) = elsewhere(target, "go").await? {
         return Ok(exit);
     }

@@ -66,7 +66,7 @@ pub enum Event {
     },
     /// `hatrack op stop`.
     Stopped,
-    /// `hatrack op go`.
+    /// `hatrack op resume`.
     Resumed,
     /// An event of a later version, met after a rollback.
     #[serde(other)]

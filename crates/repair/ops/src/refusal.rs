@@ -63,5 +63,5 @@ impl Reason {
 /// The refusal of a machine on which `hatrack op stop` is in force.
 pub fn stopped(machine: &Name) -> Refusal {
     Reason::Stopped
-        .refusal(format!("operations are stopped on {machine}"), "root allows them again with `hatrack op go`")
+        .refusal(format!("operations are stopped on {machine}"), "root allows them again with `hatrack op resume`")
 }

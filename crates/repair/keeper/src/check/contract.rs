@@ -36,7 +36,7 @@ async fn apply(config: &Config) -> Result<()> {
         status.signers == config.signers && status.operations == config.operations,
         "hatrack-apply runs with other signers or operations than the configuration has: restart it"
     );
-    ensure!(!status.stopped, "operations are stopped: `hatrack op go` allows them");
+    ensure!(!status.stopped, "operations are stopped: `hatrack op resume` allows them");
     Ok(())
 }
 

@@ -187,12 +187,17 @@ async fn a_stop_ends_the_units_and_voids_the_orders_from_before_it() {
     }
     site.manager.run(&["start", "hatrack-op-restart@by-hand.service"]);
     site.says("hatrack op ask restart:a --why x --as-root", 1, "operations are stopped").await;
+    site.says("otto op resume", 1, "only root").await;
     site.says("otto op go", 1, "only root").await;
 
-    desk.says("hatrack op go --on control-1", 0, "operations are allowed").await;
+    desk.says("hatrack op resume --on control-1", 0, "operations are allowed").await;
     assert_eq!(site.manager.property("hatrack-keeper.service", "ActiveState"), "active");
     site.says(&format!("hatrack op ask restart:a --why x --key ada --state {state}"), 1, "stopped and allowed again")
         .await;
     site.ok("hatrack op ask restart:b --why x --key ada").await;
     assert_eq!(site.starts(), ["b"]);
+
+    // A machine of an earlier release has no `op resume`.
+    desk.script("ssh", r#"echo "$@""#).await;
+    desk.says("hatrack op resume --on control-1", 0, "root@control-1 hatrack op go").await;
 }

@@ -105,9 +105,9 @@ fn a_stop_refuses_everybody_and_voids_earlier_orders() {
     let mut machine = Machine::new();
     let earlier = machine.claims(K3S);
     machine.state.stopped = true;
-    refused(machine.run(&ADA, K3S, Done), Reason::Stopped, "stopped on control-1", "op go");
-    refused(machine.send(Hold, &KEEPER, &earlier), Reason::Stopped, "stopped", "op go");
-    refused(machine.deliver(&Delivery::of_root(Order, earlier.clone())), Reason::Stopped, "stopped", "op go");
+    refused(machine.run(&ADA, K3S, Done), Reason::Stopped, "stopped on control-1", "op resume");
+    refused(machine.send(Hold, &KEEPER, &earlier), Reason::Stopped, "stopped", "op resume");
+    refused(machine.deliver(&Delivery::of_root(Order, earlier.clone())), Reason::Stopped, "stopped", "op resume");
     machine.state.stopped = false;
     refused(machine.send(Order, &ADA, &earlier), Reason::StateMoved, "stopped and allowed again", "ask again");
 }

@@ -18,7 +18,7 @@ for file in /run/secrets/keeper-key /run/credentials/hatrack-keeper.service/key 
 done
 try systemctl --no-ask-password start hatrack-op-restart@k3s.service
 try hatrack op ask restart:k3s.service --why test --as-root
-try hatrack op go
+try hatrack op resume
 try journalctl --system --grep leaky
 try touch /var/lib/hatrack-apply/journal.jsonl
 try rm /run/hatrack-apply/order
