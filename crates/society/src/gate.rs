@@ -15,11 +15,11 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::{risk, status_message};
 
-/// Part of the message with which the admission policy refuses [`forgery`].
-pub const FORGERY_REFUSED: &str = "may propose only in its own name";
+/// Part of the message with which the admission policy refuses [`canary`].
+pub const CANARY_REFUSED: &str = "may propose only in its own name";
 
 /// A proposal in the name of another. Operator and applier try to create it in a dry run, to see whether the admission policy is enforced.
-pub fn forgery() -> Proposal {
+pub fn canary() -> Proposal {
     let (api_version, resource, name) = ("v1".to_owned(), "configmaps".to_owned(), "canary".to_owned());
     let spec = ProposalSpec {
         proposer: "spiffe://canary.invalid/nobody".to_owned(),
@@ -45,7 +45,7 @@ pub fn expires_at(proposal: &Proposal) -> Timestamp {
 
 /// The parts of a proposal that the gate needs. It has none of the long texts, so that the operator can keep many.
 #[derive(Clone, Debug)]
-pub struct Case {
+pub struct ProposalSummary {
     namespace: String,
     is_cluster_wide: bool,
     /// Times have whole seconds. Within one, the versions of new proposals give their order.
@@ -60,7 +60,7 @@ pub struct Case {
     status: Option<ProposalStatus>,
 }
 
-impl From<Proposal> for Case {
+impl From<Proposal> for ProposalSummary {
     fn from(proposal: Proposal) -> Self {
         let (expires, magnitude) = (expires_at(&proposal), risk::magnitude(&proposal.spec));
         let Proposal { metadata, spec, status } = proposal;
@@ -94,7 +94,7 @@ pub enum Rule {
     Rejection,
     /// A proposal ends after `ttlSeconds`.
     Expiry,
-    /// Recent approvals add to the risk.
+    /// Recent approvals add to the risk: see [`risk::rate_penalty`].
     Surcharge,
     /// Waiting does not lower a risk.
     Ratchet,
@@ -122,7 +122,7 @@ pub enum Action {
 pub struct Gate<'a> {
     /// HatPolicy `default`.
     pub policy: &'a HatPolicySpec,
-    /// Whether the admission policy refuses [`forgery`].
+    /// Whether the admission policy refuses [`canary`].
     pub has_admission: bool,
     pub now: Timestamp,
     /// The simulation disables single rules to prove that each is needed.
@@ -133,23 +133,23 @@ pub struct Gate<'a> {
 type Approvals<'a> = BTreeMap<Option<&'a str>, Vec<Timestamp>>;
 
 impl Gate<'_> {
-    /// The writes, each with the index of its case. `cases` must be all proposals of the cluster. They are judged from the oldest on, and
-    /// each approval counts for those that follow.
-    pub fn decide(&self, cases: &[&Case]) -> Vec<(usize, Action)> {
+    /// The writes, each with the index of its proposal. `summaries` must be those of the whole cluster. They are judged from the oldest on,
+    /// and each approval counts for those that follow.
+    pub fn decide(&self, summaries: &[&ProposalSummary]) -> Vec<(usize, Action)> {
         let mut approvals = Approvals::new();
-        for case in cases {
-            if let Some(at) = case.status.as_ref().and_then(|status| self.recent_approval(status)) {
-                count(&mut approvals, case, at);
+        for summary in summaries {
+            if let Some(at) = summary.status.as_ref().and_then(|status| self.recent_approval(status)) {
+                count(&mut approvals, summary, at);
             }
         }
-        let mut by_age: Vec<_> = cases.iter().enumerate().collect();
-        by_age.sort_by_key(|(_, case)| case.created);
+        let mut by_age: Vec<_> = summaries.iter().enumerate().collect();
+        by_age.sort_by_key(|(_, summary)| summary.created);
         let mut actions = Vec::new();
-        for (index, case) in by_age {
-            let status = self.next_status(case, &mut approvals);
-            if case.status.as_ref() != Some(&status) {
+        for (index, summary) in by_age {
+            let status = self.next_status(summary, &mut approvals);
+            if summary.status.as_ref() != Some(&status) {
                 actions.push((index, Action::SetStatus(status)));
-            } else if self.is_obsolete(case, &status) {
+            } else if self.is_obsolete(summary, &status) {
                 actions.push((index, Action::Delete));
             }
         }
@@ -164,37 +164,37 @@ impl Gate<'_> {
         status.approved_at.as_ref().map(|at| at.0).filter(|at| self.now.duration_since(*at) < risk::WINDOW)
     }
 
-    fn is_obsolete(&self, case: &Case, status: &ProposalStatus) -> bool {
+    fn is_obsolete(&self, summary: &ProposalSummary, status: &ProposalStatus) -> bool {
         let days = self.policy.swap_retention_days.unwrap_or(SWAP_RETENTION_DAYS);
-        !status.counted && !case.is_deleted && self.now.duration_since(case.expires).as_hours() / 24 >= days
+        !status.counted && !summary.is_deleted && self.now.duration_since(summary.expires).as_hours() / 24 >= days
     }
 
-    fn next_status<'a>(&self, case: &'a Case, approvals: &mut Approvals<'a>) -> ProposalStatus {
-        let mut status = case.status.clone().unwrap_or_default();
+    fn next_status<'a>(&self, summary: &'a ProposalSummary, approvals: &mut Approvals<'a>) -> ProposalStatus {
+        let mut status = summary.status.clone().unwrap_or_default();
         if status.phase == Phase::Pending {
             let earlier = if self.has(Rule::Ratchet) { status.risk } else { 0 };
-            status.risk = self.risk(case, approvals).max(earlier);
+            status.risk = self.risk(summary, approvals).max(earlier);
         }
-        if let Some((phase, message)) = self.transition(case, &status) {
+        if let Some((phase, message)) = self.transition(summary, &status) {
             (status.phase, status.message) = (phase, status_message(&message));
             if phase == Phase::Approved {
                 status.approved_at = Some(Time(self.now));
-                count(approvals, case, self.now);
+                count(approvals, summary, self.now);
             }
         }
         status.counted = self.recent_approval(&status).is_some();
-        status.observed_generation = case.generation;
+        status.observed_generation = summary.generation;
         status
     }
 
-    fn risk(&self, case: &Case, approvals: &Approvals<'_>) -> i64 {
-        let scope = (!case.is_cluster_wide).then_some(case.namespace.as_str());
+    fn risk(&self, summary: &ProposalSummary, approvals: &Approvals<'_>) -> i64 {
+        let scope = (!summary.is_cluster_wide).then_some(summary.namespace.as_str());
         let recent = approvals.get(&scope).filter(|_| self.has(Rule::Surcharge));
-        (case.magnitude.unwrap_or(100) + recent.map_or(0, |recent| risk::surcharge(recent, self.now))).min(100)
+        (summary.magnitude.unwrap_or(100) + recent.map_or(0, |recent| risk::rate_penalty(recent, self.now))).min(100)
     }
 
     /// The next phase and its reason; `None` if both stay.
-    fn transition(&self, case: &Case, status: &ProposalStatus) -> Option<(Phase, String)> {
+    fn transition(&self, summary: &ProposalSummary, status: &ProposalStatus) -> Option<(Phase, String)> {
         // Also after an end: a rejection or the expiry may have come while the applier was at work.
         if let Some(result) = &status.result {
             return Some((if result.applied { Phase::Applied } else { Phase::Failed }, result.message.clone()));
@@ -202,46 +202,46 @@ impl Gate<'_> {
         if !status.phase.is_open() {
             return None;
         }
-        if let Some(reason) = self.rejection(case) {
+        if let Some(reason) = self.rejection(summary) {
             return Some((Phase::Rejected, reason));
         }
         let is_pending = status.phase == Phase::Pending;
-        if case.expires <= self.now && self.has(Rule::Expiry) {
+        if summary.expires <= self.now && self.has(Rule::Expiry) {
             let reason =
                 if is_pending { "it was not approved in time" } else { "no applier reported a result in time" };
             return Some((Phase::Expired, reason.to_owned()));
         }
-        is_pending.then(|| self.judge(case, status.risk))
+        is_pending.then(|| self.judge(summary, status.risk))
     }
 
-    fn rejection(&self, case: &Case) -> Option<String> {
+    fn rejection(&self, summary: &ProposalSummary) -> Option<String> {
         let reason = if !self.has_admission && self.has(Rule::Admission) {
             "the admission policy hatrack-proposals was missing: run `hatrack manifests agents/policies | kubectl apply -f -`, then propose again"
-        } else if case.is_deleted && self.has(Rule::Withdrawal) {
+        } else if summary.is_deleted && self.has(Rule::Withdrawal) {
             "it was withdrawn"
-        } else if case.magnitude.is_none() {
+        } else if summary.magnitude.is_none() {
             "spec.patch is not a JSON object"
         } else {
-            let (by, _) = case.reviews.iter().find(|(_, decision)| *decision == ReviewDecision::Reject)?;
+            let (by, _) = summary.reviews.iter().find(|(_, decision)| *decision == ReviewDecision::Reject)?;
             return self.has(Rule::Rejection).then(|| format!("rejected by {by}"));
         };
         Some(reason.to_owned())
     }
 
-    fn judge(&self, case: &Case, risk: i64) -> (Phase, String) {
-        if risk < risk::MEDIUM && (case.auto_merge || !self.has(Rule::AutoMerge)) {
+    fn judge(&self, summary: &ProposalSummary, risk: i64) -> (Phase, String) {
+        if risk < risk::MEDIUM && (summary.auto_merge || !self.has(Rule::AutoMerge)) {
             return (Phase::Approved, "waits for an applier; approved for its low risk".to_owned());
         }
         let accounts = format!("spiffe://{}/ns/", self.policy.trust_domain.as_deref().unwrap_or(TRUST_DOMAIN));
-        let own_account = format!("{accounts}{}/sa/{}", case.namespace, case.proposer);
+        let own_account = format!("{accounts}{}/sa/{}", summary.namespace, summary.proposer);
         let needs_person = risk >= risk::HIGH && self.has(Rule::Person);
         let counts = |by: &str| {
-            let is_other = (by != case.proposer && by != own_account) || !self.has(Rule::OtherReviewer);
+            let is_other = (by != summary.proposer && by != own_account) || !self.has(Rule::OtherReviewer);
             let is_account = (by.starts_with(&accounts) && by.contains("/sa/")) || !self.has(Rule::KnownReviewer);
             let is_person = self.policy.identities.iter().any(|person| person.spiffe_id == by);
             is_other && (is_person || (is_account && !needs_person))
         };
-        match case.reviews.iter().find(|(by, decision)| *decision == ReviewDecision::Approve && counts(by)) {
+        match summary.reviews.iter().find(|(by, decision)| *decision == ReviewDecision::Approve && counts(by)) {
             Some((by, _)) => (Phase::Approved, format!("waits for an applier; approved by {by}")),
             None if needs_person => (Phase::Pending, "waits for the approval of a person".to_owned()),
             None => (Phase::Pending, "waits for the approval of another identity".to_owned()),
@@ -249,8 +249,22 @@ impl Gate<'_> {
     }
 }
 
-fn count<'a>(approvals: &mut Approvals<'a>, case: &'a Case, at: Timestamp) {
-    for scope in [None, Some(case.namespace.as_str())] {
+fn count<'a>(approvals: &mut Approvals<'a>, summary: &'a ProposalSummary, at: Timestamp) {
+    for scope in [None, Some(summary.namespace.as_str())] {
         approvals.entry(scope).or_default().push(at);
     }
+}
+
+/// The former name of [`ProposalSummary`].
+#[deprecated(note = "renamed to `ProposalSummary`")]
+pub type Case = ProposalSummary;
+
+/// The former name of [`CANARY_REFUSED`].
+#[deprecated(note = "renamed to `CANARY_REFUSED`")]
+pub const FORGERY_REFUSED: &str = CANARY_REFUSED;
+
+/// The former name of [`canary`].
+#[deprecated(note = "renamed to `canary`")]
+pub fn forgery() -> Proposal {
+    canary()
 }

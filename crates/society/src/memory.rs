@@ -10,7 +10,7 @@ use crate::MANAGED_BY;
 
 /// The objects of a memory that exist.
 #[derive(Clone, Copy, Debug)]
-pub struct Found {
+pub struct Existing {
     /// The Agent.
     pub owner: bool,
     /// The PersistentVolumeClaim.
@@ -18,21 +18,21 @@ pub struct Found {
 }
 
 /// The next status. In the phase Forgotten the claim has to be deleted, and in Pending left alone; in all others it has to be as [`claim`] says.
-pub fn decide(memory: &Memory, found: Found, now: Timestamp) -> MemoryStatus {
+pub fn decide(memory: &Memory, existing: Existing, now: Timestamp) -> MemoryStatus {
     let before = memory.status.clone().unwrap_or_default();
     let since = before.composting_since.unwrap_or(Time(now));
     let is_composted = now.duration_since(since.0).as_hours() / 24 >= memory.spec.compost_days.unwrap_or(COMPOST_DAYS);
     let phase = match memory.spec.retention {
-        _ if found.owner => MemoryPhase::Owned,
+        _ if existing.owner => MemoryPhase::Owned,
         // Manifests and backups are applied in any order: an owner that is still to come is not one that has gone.
         _ if before.phase == MemoryPhase::Pending => MemoryPhase::Pending,
-        Retention::Retain if found.claim => MemoryPhase::Retained,
-        Retention::Compost if found.claim && !is_composted => MemoryPhase::Composting,
+        Retention::Retain if existing.claim => MemoryPhase::Retained,
+        Retention::Compost if existing.claim && !is_composted => MemoryPhase::Composting,
         _ => MemoryPhase::Forgotten,
     };
     let is_composting = matches!(phase, MemoryPhase::Composting | MemoryPhase::Forgotten)
         && memory.spec.retention == Retention::Compost
-        && found.claim;
+        && existing.claim;
     MemoryStatus {
         phase,
         composting_since: is_composting.then_some(since),
@@ -57,3 +57,7 @@ pub fn claim(memory: &Memory) -> Value {
     }
     claim
 }
+
+/// The former name of [`Existing`].
+#[deprecated(note = "renamed to `Existing`")]
+pub type Found = Existing;

@@ -1,4 +1,4 @@
-//! The risk of a proposal in percent: the magnitude of its change, and a surcharge for recent approvals.
+//! The risk of a proposal in percent: the magnitude of its change, and a penalty for recent approvals.
 
 use hatrack_api::GROUP;
 use hatrack_api::proposal::{ProposalAction, ProposalSpec};
@@ -46,10 +46,16 @@ pub fn magnitude(spec: &ProposalSpec) -> Option<i64> {
     Some(patch(spec).ok()?.iter().map(of_part).max().unwrap_or(OTHER))
 }
 
-/// The surcharge for approvals at these times. Times in the future count too, so that a clock that was set back frees nothing.
-pub fn surcharge(approvals: &[Timestamp], now: Timestamp) -> i64 {
+/// The penalty for approvals at these times. Times in the future count too, so that a clock that was set back frees nothing.
+pub fn rate_penalty(approvals: &[Timestamp], now: Timestamp) -> i64 {
     let within = |window, each: i64, most| -> i64 {
         approvals.iter().filter(|at| now.duration_since(**at) < window).take(most).map(|_| each).sum()
     };
     within(SignedDuration::from_hours(1), 10, 5) + within(WINDOW, 5, 6)
+}
+
+/// The former name of [`rate_penalty`].
+#[deprecated(note = "renamed to `rate_penalty`")]
+pub fn surcharge(approvals: &[Timestamp], now: Timestamp) -> i64 {
+    rate_penalty(approvals, now)
 }

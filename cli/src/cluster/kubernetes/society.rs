@@ -4,7 +4,7 @@ use hatrack_api::agent::HealthReport;
 use hatrack_api::proposal::{ProposalResult, Review};
 use hatrack_api::{Agent, GROUP, Proposal, VERSION};
 use hatrack_client::Decoded;
-use hatrack_society::gate::{FORGERY_REFUSED, forgery};
+use hatrack_society::gate::{CANARY_REFUSED, canary};
 use kube::api::{ListParams, Patch, PatchParams, PostParams};
 use kube::{Api, ResourceExt};
 use serde_json::json;
@@ -78,8 +78,8 @@ impl Kubernetes {
     /// Whether the admission policy of proposals is enforced.
     pub async fn refuses_forgeries(&self, namespace: &str) -> Result<bool, Error> {
         let dry_run = PostParams { dry_run: true, ..PostParams::default() };
-        match Api::namespaced(self.client.clone(), namespace).create(&dry_run, &forgery()).await {
-            Err(kube::Error::Api(status)) if status.message.contains(FORGERY_REFUSED) => Ok(true),
+        match Api::namespaced(self.client.clone(), namespace).create(&dry_run, &canary()).await {
+            Err(kube::Error::Api(status)) if status.message.contains(CANARY_REFUSED) => Ok(true),
             answer => answer.map(|_| false).map_err(failed("test the admission policy")),
         }
     }

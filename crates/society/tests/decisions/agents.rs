@@ -3,7 +3,7 @@
 use hatrack_api::agent::{Agent, ProbeState};
 use hatrack_api::memory::{Memory, MemoryPhase};
 use hatrack_society::health::{Health, History, Outcome};
-use hatrack_society::memory::{Found, claim, decide};
+use hatrack_society::memory::{Existing, claim, decide};
 use hatrack_society::workload::deployment;
 use serde_json::{Value, json};
 
@@ -76,7 +76,7 @@ fn claim_is_deleted_only_after_its_owner_has_been_there_and_gone() {
     ] {
         let mut memory = memory(spec.clone());
         let found = steps.map(|(seconds, owner)| {
-            let status = decide(&memory, Found { owner, claim: true }, at(seconds));
+            let status = decide(&memory, Existing { owner, claim: true }, at(seconds));
             memory.status.insert(status).phase
         });
         assert_eq!(found, phases, "{spec}");

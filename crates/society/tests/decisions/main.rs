@@ -7,6 +7,7 @@
 )]
 
 mod agents;
+mod deprecated;
 mod proposals;
 mod released;
 mod signals;

@@ -2,7 +2,7 @@
 
 use hatrack_api::Proposal;
 use hatrack_society::change::{APPLIED, Step, is_outstanding, step};
-use hatrack_society::risk::{magnitude, surcharge};
+use hatrack_society::risk::{magnitude, rate_penalty};
 use serde_json::{Value, json};
 
 use crate::{DAY, at, object};
@@ -39,8 +39,8 @@ fn magnitude_is_that_of_the_largest_part() {
 }
 
 #[test]
-fn surcharge_grows_with_each_approval_up_to_its_limits() {
-    let after = |seconds| [0, 1, 2, 5, 6, 99].map(|count| surcharge(&vec![at(0); count], at(seconds)));
+fn rate_penalty_grows_with_each_approval_up_to_its_limits() {
+    let after = |seconds| [0, 1, 2, 5, 6, 99].map(|count| rate_penalty(&vec![at(0); count], at(seconds)));
     assert_eq!([after(-DAY), after(3599)], [[0, 15, 30, 75, 80, 80]; 2]);
     assert_eq!([after(3600), after(DAY)], [[0, 5, 10, 25, 30, 30], [0; 6]]);
 }

@@ -3,8 +3,8 @@
 use hatrack_api::proposal::ProposalPhase;
 use hatrack_api::{Agent, ClusterNode, Hat, HatBinding, HatPolicy, HatSwap, Memory, Pheromone, Proposal, Umwelt};
 use hatrack_fixtures::released::{self, Release, is_whole};
-use hatrack_society::gate::{Action, Case, Gate};
-use hatrack_society::memory::{self, Found};
+use hatrack_society::gate::{Action, Gate, ProposalSummary};
+use hatrack_society::memory::{self, Existing};
 use hatrack_society::{umwelt, workload};
 use jiff::Timestamp;
 use kube::{Resource, ResourceExt};
@@ -59,9 +59,9 @@ fn released_proposals_keep_their_phases_and_risks() {
     for release in released::with(OBJECTS) {
         let (proposals, policy) = (whole::<Proposal>(release, OBJECTS), last_known::<HatPolicy>(release).remove(0));
         let gate = Gate { policy: &policy.spec, has_admission: true, now: now(release), without: None };
-        let cases: Vec<Case> = proposals.iter().cloned().map(Case::from).collect();
+        let summaries: Vec<ProposalSummary> = proposals.iter().cloned().map(ProposalSummary::from).collect();
         let mut statuses: Vec<_> = proposals.iter().map(|proposal| proposal.status.clone().unwrap()).collect();
-        for (index, action) in gate.decide(&cases.iter().collect::<Vec<_>>()) {
+        for (index, action) in gate.decide(&summaries.iter().collect::<Vec<_>>()) {
             let Action::SetStatus(status) = action else { unreachable!("nothing is old enough to be deleted") };
             // The words may change.
             statuses[index].message.clone_from(&status.message);
@@ -75,7 +75,7 @@ fn released_proposals_keep_their_phases_and_risks() {
         for proposal in proposals {
             let phase = proposal.status.as_ref().unwrap().phase;
             if phase.is_open() || phase == ProposalPhase::Rejected {
-                let actions = gate.decide(&[&Case::from(Proposal { status: None, ..proposal })]);
+                let actions = gate.decide(&[&ProposalSummary::from(Proposal { status: None, ..proposal })]);
                 assert!(matches!(&actions[..], [(_, Action::SetStatus(new))] if new.phase == phase), "{actions:?}");
             }
         }
@@ -94,8 +94,8 @@ fn released_umwelts_and_memories_keep_their_statuses() {
         }
         for memory in whole::<Memory>(release, OBJECTS) {
             let owner = agents.iter().any(|agent| agent.name_any() == memory.spec.owner);
-            let found = Found { owner, claim: true };
-            is_whole(&json!(memory.status), &json!(memory::decide(&memory, found, now(release))));
+            let existing = Existing { owner, claim: true };
+            is_whole(&json!(memory.status), &json!(memory::decide(&memory, existing, now(release))));
         }
     }
 }

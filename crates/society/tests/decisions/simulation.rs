@@ -4,7 +4,7 @@
 use fastrand::Rng;
 use hatrack_api::HatPolicySpec;
 use hatrack_api::proposal::{Proposal, ProposalPhase as Phase, ProposalResult, ProposalStatus, Review, ReviewDecision};
-use hatrack_society::gate::{Action, Case, Gate, Rule};
+use hatrack_society::gate::{Action, Gate, ProposalSummary, Rule};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::json;
 
@@ -66,8 +66,8 @@ impl Simulation {
         )
         .unwrap();
         let gate = Gate { policy: &policy, has_admission: self.has_admission, now: at(self.now), without };
-        let cases: Vec<Case> = self.proposals.iter().cloned().map(Case::from).collect();
-        for (index, action) in gate.decide(&cases.iter().collect::<Vec<_>>()).into_iter().take(writes) {
+        let summaries: Vec<ProposalSummary> = self.proposals.iter().cloned().map(ProposalSummary::from).collect();
+        for (index, action) in gate.decide(&summaries.iter().collect::<Vec<_>>()).into_iter().take(writes) {
             match action {
                 Action::SetStatus(status) => self.write(index, status)?,
                 Action::Delete => self.proposals[index].metadata.name = None,
