@@ -1,4 +1,4 @@
-//! Follows a cluster: one watch for each kind fills one picture.
+//! Follows a cluster: one watch for each kind fills one view.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -15,9 +15,9 @@ use crate::cluster::kind::Namespaced;
 use crate::cluster::kubernetes::{self, Kubernetes};
 use crate::cluster::watch::{Change, Watch};
 use crate::ops::held_here;
-use crate::view::picture::{Picture, Pictured};
+use crate::view::cluster_view::{ClusterView, ViewKind};
 
-/// How often the picture is saved.
+/// How often the view is saved.
 const SAVE_INTERVAL: Duration = Duration::from_secs(30);
 
 /// How often the API server is asked whether it is there. A watch is silent while nothing changes, and also while the connection is lost.
@@ -30,14 +30,14 @@ const RETRY_PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::fr
 const BACKLOG: usize = 1024;
 
 enum Message {
-    Change(Box<dyn FnOnce(&mut Picture) + Send>),
+    Change(Box<dyn FnOnce(&mut ClusterView) + Send>),
     /// The API server answers again.
     Back,
 }
 
 pub struct Live {
     cluster: Arc<Cluster>,
-    picture: Arc<Mutex<Picture>>,
+    view: Arc<Mutex<ClusterView>>,
     sender: mpsc::Sender<Message>,
     receiver: mpsc::Receiver<Message>,
     /// The watches. They end with this value.
@@ -52,21 +52,21 @@ impl Live {
     /// Starts with the last known state. `option` selects the cluster in commands.
     pub fn open(cluster: Cluster, option: String) -> anyhow::Result<Self> {
         let (sender, receiver) = mpsc::channel(BACKLOG);
-        let mut picture = Picture::of(cluster.name(), option);
+        let mut view = ClusterView::of(cluster.name(), option);
         let mut contact = JoinSet::new();
         let copies = match &cluster {
             Cluster::Folder(_) => Copies::default(),
             Cluster::Kubernetes(kubernetes) => {
                 contact.spawn(keep_contact(kubernetes.impatient()?, sender.clone()));
                 contact.spawn(follow_held(sender.clone()));
-                recall(&mut picture, &kubernetes.copies);
+                recall(&mut view, &kubernetes.copies);
                 kubernetes.copies.clone()
             }
         };
-        let picture = Arc::new(Mutex::new(picture));
+        let view = Arc::new(Mutex::new(view));
         let (watches, save_at) = (JoinSet::new(), Instant::now() + SAVE_INTERVAL);
         let cluster = Arc::new(cluster);
-        let mut live = Self { cluster, picture, sender, receiver, watches, _contact: contact, copies, save_at };
+        let mut live = Self { cluster, view, sender, receiver, watches, _contact: contact, copies, save_at };
         live.watch();
         Ok(live)
     }
@@ -83,41 +83,41 @@ impl Live {
         self.follow_optional::<Umwelt>();
         self.follow_optional::<Pheromone>();
         if self.cluster.is_folder() {
-            self.picture().lack::<Proposal>();
+            self.view().lack::<Proposal>();
         } else {
             self.follow_optional::<Proposal>();
         }
     }
 
-    fn follow_optional<K: Pictured + Namespaced>(&mut self) {
+    fn follow_optional<K: ViewKind + Namespaced>(&mut self) {
         self.watches.spawn(follow_optional::<K>(self.cluster(), self.sender.clone(), self.copies.clone()));
     }
 
-    fn follow<K: Pictured>(&mut self, open: fn(&Cluster) -> anyhow::Result<Watch<K>>) {
+    fn follow<K: ViewKind>(&mut self, open: fn(&Cluster) -> anyhow::Result<Watch<K>>) {
         let cluster = Arc::clone(&self.cluster);
         self.watches.spawn(follow(move || open(&cluster), self.sender.clone(), self.copies.clone()));
     }
 
-    pub fn picture(&self) -> MutexGuard<'_, Picture> {
-        lock(&self.picture)
+    pub fn view(&self) -> MutexGuard<'_, ClusterView> {
+        lock(&self.view)
     }
 
     pub fn cluster(&self) -> Arc<Cluster> {
         Arc::clone(&self.cluster)
     }
 
-    /// The picture, for other tasks.
-    pub fn shared(&self) -> Arc<Mutex<Picture>> {
-        Arc::clone(&self.picture)
+    /// The view, for other tasks.
+    pub fn shared(&self) -> Arc<Mutex<ClusterView>> {
+        Arc::clone(&self.view)
     }
 
-    /// Waits until the picture changes.
+    /// Waits until the view changes.
     pub async fn changed(&mut self) -> anyhow::Result<()> {
         loop {
             tokio::select! {
                 message = self.receiver.recv() => match message {
                     Some(Message::Change(change)) => {
-                        change(&mut lock(&self.picture));
+                        change(&mut lock(&self.view));
                         return Ok(());
                     }
                     Some(Message::Back) => self.watch(),
@@ -129,32 +129,32 @@ impl Live {
         }
     }
 
-    /// Saves the picture for the time when the API server is away.
+    /// Saves the view for the time when the API server is away.
     pub fn save(&mut self) {
-        lock(&self.picture).save(&self.copies, clock::now());
+        lock(&self.view).save(&self.copies, clock::now());
         self.save_at = Instant::now() + SAVE_INTERVAL;
     }
 }
 
-pub fn lock(picture: &Mutex<Picture>) -> MutexGuard<'_, Picture> {
-    picture.lock().unwrap_or_else(PoisonError::into_inner)
+pub fn lock(view: &Mutex<ClusterView>) -> MutexGuard<'_, ClusterView> {
+    view.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn recall(picture: &mut Picture, copies: &Copies) {
-    fn one<K: Pictured>(picture: &mut Picture, copies: &Copies) {
+fn recall(view: &mut ClusterView, copies: &Copies) {
+    fn one<K: ViewKind>(view: &mut ClusterView, copies: &Copies) {
         if let Some(known) = copies.recall::<K>(clock::now()) {
-            picture.recall(known);
+            view.recall(known);
         }
     }
-    one::<ClusterNode>(picture, copies);
-    one::<Hat>(picture, copies);
-    one::<HatBinding>(picture, copies);
-    one::<HatPolicy>(picture, copies);
-    one::<HatSwap>(picture, copies);
+    one::<ClusterNode>(view, copies);
+    one::<Hat>(view, copies);
+    one::<HatBinding>(view, copies);
+    one::<HatPolicy>(view, copies);
+    one::<HatSwap>(view, copies);
 }
 
 /// Passes the changes of a kind on. A watch that has failed is opened anew, so that it begins with a list.
-async fn follow<K: Pictured>(
+async fn follow<K: ViewKind>(
     open: impl Fn() -> anyhow::Result<Watch<K>>,
     changes: mpsc::Sender<Message>,
     copies: Copies,
@@ -167,7 +167,7 @@ async fn follow<K: Pictured>(
         if is_denied {
             copies.forget::<K>();
         }
-        let fail = move |picture: &mut Picture| picture.fail::<K>(&error, is_denied, clock::now());
+        let fail = move |view: &mut ClusterView| view.fail::<K>(&error, is_denied, clock::now());
         if changes.send(Message::Change(Box::new(fail))).await.is_err() {
             return;
         }
@@ -177,7 +177,7 @@ async fn follow<K: Pictured>(
 }
 
 /// The same for a kind that the cluster may lack, and that the user may be able to list only in its own namespace.
-async fn follow_optional<K: Pictured + Namespaced>(
+async fn follow_optional<K: ViewKind + Namespaced>(
     cluster: Arc<Cluster>,
     changes: mpsc::Sender<Message>,
     copies: Copies,
@@ -194,11 +194,11 @@ async fn follow_optional<K: Pictured + Namespaced>(
         if only.is_some() {
             continue;
         }
-        let fail = move |picture: &mut Picture| {
+        let fail = move |view: &mut ClusterView| {
             if is_missing {
-                picture.lack::<K>();
+                view.lack::<K>();
             } else {
-                picture.fail::<K>(&error, is_denied, clock::now());
+                view.fail::<K>(&error, is_denied, clock::now());
             }
         };
         if changes.send(Message::Change(Box::new(fail))).await.is_err() {
@@ -210,7 +210,7 @@ async fn follow_optional<K: Pictured + Namespaced>(
 }
 
 /// Passes the changes of a watch on, each of which resets the pause. Returns its error; `None` if nobody listens any more.
-async fn forward<K: Pictured>(
+async fn forward<K: ViewKind>(
     watch: anyhow::Result<Watch<K>>,
     only: Option<&str>,
     changes: &mpsc::Sender<Message>,
@@ -227,10 +227,10 @@ async fn forward<K: Pictured>(
         };
         *pause = RETRY_PAUSES.0;
         let (only, unreadable) = (only.map(str::to_owned), watch.unreadable());
-        let apply = |picture: &mut Picture| {
-            picture.limit::<K>(only);
-            picture.set_unreadable::<K>(unreadable, clock::now());
-            picture.apply(change, clock::now());
+        let apply = |view: &mut ClusterView| {
+            view.limit::<K>(only);
+            view.set_unreadable::<K>(unreadable, clock::now());
+            view.apply(change, clock::now());
         };
         changes.send(Message::Change(Box::new(apply))).await.ok()?;
     }
@@ -240,7 +240,7 @@ async fn forward<K: Pictured>(
 async fn follow_held(messages: mpsc::Sender<Message>) {
     while let Some(held) = held_here().await.transpose() {
         let show =
-            |picture: &mut Picture| (picture.is_held_unknown, picture.held) = (held.is_err(), held.unwrap_or_default());
+            |view: &mut ClusterView| (view.is_held_unknown, view.held) = (held.is_err(), held.unwrap_or_default());
         if messages.send(Message::Change(Box::new(show))).await.is_err() {
             return;
         }
@@ -257,7 +257,7 @@ async fn keep_contact(kubernetes: Kubernetes, messages: mpsc::Sender<Message>) {
             Err(error) if error.is_away() => {
                 is_away = true;
                 let error = anyhow::Error::from(error);
-                Message::Change(Box::new(move |picture: &mut Picture| picture.lose(last, &error)))
+                Message::Change(Box::new(move |view: &mut ClusterView| view.lose(last, &error)))
             }
             _ => {
                 last = clock::now();

@@ -14,9 +14,9 @@ use k8s_openapi::jiff::tz::TimeZone;
 use kube::ResourceExt;
 
 use self::knowledge::Knowledge;
-use super::picture::Picture;
+use super::cluster_view::ClusterView;
 use super::screen::items::Item;
-use super::screen::{Panel, Setting, items};
+use super::screen::{Panel, RenderOptions, items};
 use super::table::Table;
 use super::{age, agents, bindings, devices, hats, nodes, proposals};
 use crate::args::{object_key, object_name};
@@ -139,8 +139,8 @@ impl Resource {
 }
 
 /// Whether an answer would lack a list that is on its way.
-pub fn is_awaited(picture: &Picture, resource: &Resource) -> bool {
-    Knowledge::of(picture, resource).is_awaited()
+pub fn is_awaited(view: &ClusterView, resource: &Resource) -> bool {
+    Knowledge::of(view, resource).is_awaited()
 }
 
 /// Who asks for a resource, for which rows, and when.
@@ -154,10 +154,10 @@ pub struct Query<'a> {
 }
 
 /// The text of a resource. `None` only if a live list proves that there is no object of this name.
-pub fn text(picture: &Picture, resource: &Resource, query: Query<'_>) -> Option<String> {
-    let knowledge = Knowledge::of(picture, resource);
+pub fn text(view: &ClusterView, resource: &Resource, query: Query<'_>) -> Option<String> {
+    let knowledge = Knowledge::of(view, resource);
     knowledge.lack().or_else(|| {
-        let body = body(picture, resource, query).or_else(|| {
+        let body = body(view, resource, query).or_else(|| {
             let key = resource.key()?;
             Some(format!("it is unknown whether {key} exists: {}\n", knowledge.doubt(key)?))
         })?;
@@ -166,38 +166,38 @@ pub fn text(picture: &Picture, resource: &Resource, query: Query<'_>) -> Option<
 }
 
 /// `None` if the list has no object of this name.
-fn body(picture: &Picture, resource: &Resource, query: Query<'_>) -> Option<String> {
+fn body(view: &ClusterView, resource: &Resource, query: Query<'_>) -> Option<String> {
     let Query { contains, now, .. } = query;
     Some(match resource {
-        Resource::Society(panel, key) => society(picture, *panel, key.as_deref(), query)?,
-        Resource::Status => status(picture, now),
+        Resource::Society(panel, key) => society(view, *panel, key.as_deref(), query)?,
+        Resource::Status => status(view, now),
         Resource::Nodes => {
-            let found = items::all(picture, Panel::Nodes, contains);
+            let found = items::all(view, Panel::Nodes, contains);
             list(&nodes::table(items::nodes_of(&found), false, now))
         }
         Resource::Bindings => {
-            let found = items::all(picture, Panel::Hats, contains);
+            let found = items::all(view, Panel::Hats, contains);
             list(&bindings::full_table(items::bindings_of(&found), false, now))
         }
         Resource::Hats => {
-            let mut found = picture.hats.all.clone();
+            let mut found = view.hats.all.clone();
             let words =
                 |hat: &Hat| format!("{} {}", hat.name_any(), hat.spec.description.as_deref().unwrap_or_default());
             found.retain(|hat| words(hat).to_lowercase().contains(&contains.to_lowercase()));
-            list(&hats_table(picture, &found, false, now))
+            list(&hats_table(view, &found, false, now))
         }
         Resource::Node(name) => {
-            let node = picture.nodes.all.iter().find(|node| node.name_any() == *name)?;
+            let node = view.nodes.all.iter().find(|node| node.name_any() == *name)?;
             let devices = devices::all(std::slice::from_ref(node));
             let is_reported = node.status.as_ref().is_some_and(|status| status.devices.is_some());
             let devices = if is_reported { list(&devices::table(devices, true)) } else { NO_DEVICES.to_owned() };
             [details(&nodes::table([node], true, now)), devices].join("\n")
         }
         Resource::Hat(name) => {
-            let hat = picture.hats.all.iter().find(|hat| hat.name_any() == *name)?;
-            let requests = picture.bindings.all.iter().filter(|binding| binding.spec.hat == *name);
-            let hat = details(&hats_table(picture, std::slice::from_ref(hat), true, now));
-            if picture.bindings.source.has_list() {
+            let hat = view.hats.all.iter().find(|hat| hat.name_any() == *name)?;
+            let requests = view.bindings.all.iter().filter(|binding| binding.spec.hat == *name);
+            let hat = details(&hats_table(view, std::slice::from_ref(hat), true, now));
+            if view.bindings.source.has_list() {
                 [hat, list(&bindings::full_table(requests, false, now))].join("\n")
             } else {
                 hat
@@ -206,27 +206,27 @@ fn body(picture: &Picture, resource: &Resource, query: Query<'_>) -> Option<Stri
         Resource::Binding(key) => {
             // The namespace is optional.
             let is_named = |binding: &&HatBinding| binding.key() == *key || binding.name_any() == *key;
-            let binding = picture.bindings.all.iter().find(is_named)?;
+            let binding = view.bindings.all.iter().find(is_named)?;
             details(&bindings::full_table([binding], true, now))
         }
     })
 }
 
 /// Without the columns that follow from a list that is incomplete.
-fn hats_table(picture: &Picture, found: &[Hat], wide: bool, now: Timestamp) -> Table {
-    let mut table = hats::table(found, &picture.snapshot(), wide, now);
-    if !picture.bindings.source.has_list() || picture.bindings.only.is_some() {
+fn hats_table(view: &ClusterView, found: &[Hat], wide: bool, now: Timestamp) -> Table {
+    let mut table = hats::table(found, &view.snapshot(), wide, now);
+    if !view.bindings.source.has_list() || view.bindings.only.is_some() {
         table.clear(&hats::FROM_BINDINGS);
     }
-    if !picture.policies.source.has_list() {
+    if !view.policies.source.has_list() {
         table.clear(&hats::FROM_POLICY);
     }
     table
 }
 
-fn society(picture: &Picture, panel: Panel, key: Option<&str>, query: Query<'_>) -> Option<String> {
+fn society(view: &ClusterView, panel: Panel, key: Option<&str>, query: Query<'_>) -> Option<String> {
     let Query { contains, reader, now } = query;
-    let senses = match reader.filter(|_| panel == Panel::Signals).map_or(Ok(None), |reader| senses(picture, reader)) {
+    let senses = match reader.filter(|_| panel == Panel::Signals).map_or(Ok(None), |reader| senses(view, reader)) {
         Ok(senses) => senses,
         Err(reason) => return Some(format!("it is unknown which signals you sense: {reason}\n")),
     };
@@ -234,47 +234,47 @@ fn society(picture: &Picture, panel: Panel, key: Option<&str>, query: Query<'_>)
         (Item::Signal(signal), Some(senses)) => senses.include(signal),
         _ => true,
     };
-    let setting = Setting { now, zone: TimeZone::UTC, colours: false };
+    let options = RenderOptions { now, zone: TimeZone::UTC, colours: false };
     let Some(key) = key else {
-        let found: Vec<_> = items::all(picture, panel, contains).into_iter().filter(is_sensed).collect();
+        let found: Vec<_> = items::all(view, panel, contains).into_iter().filter(is_sensed).collect();
         // The message is all that a signal has, so it is not cut to the width of a table.
         let is_wide = panel == Panel::Signals;
-        let is_partial = panel == Panel::Proposals && picture.is_held_unknown;
+        let is_partial = panel == Panel::Proposals && view.is_held_unknown;
         let gap = if is_partial { "the held requests of this machine are unknown\n" } else { "" };
-        let table = items::table(panel, &found, is_wide, &setting);
+        let table = items::table(panel, &found, is_wide, &options);
         return Some(gap.to_owned() + &list_within(&table, (!is_wide).then_some(WIDTH)));
     };
     // The namespace is optional.
     let is_named = |item: &Item<'_>| item.key() == key || item.key().rsplit('/').next() == Some(key);
-    let named: Vec<_> = items::all(picture, panel, "").into_iter().filter(is_named).collect();
+    let named: Vec<_> = items::all(view, panel, "").into_iter().filter(is_named).collect();
     match named.iter().find(|item| is_sensed(item)) {
         Some(item) => {
-            Some(facts(items::table(panel, std::slice::from_ref(item), true, &setting).quoted_to(MAX_MESSAGE)))
+            Some(facts(items::table(panel, std::slice::from_ref(item), true, &options).quoted_to(MAX_MESSAGE)))
         }
         None => (!named.is_empty()).then(|| format!("you do not sense {key}\n")),
     }
 }
 
 /// The senses of a service account; `None` if it is no agent.
-fn senses<'a>(picture: &'a Picture, reader: &str) -> anyhow::Result<Option<Senses<'a>>> {
-    let is_listed = picture.agents.only.as_deref().is_none_or(|only| reader.split('/').next() == Some(only));
+fn senses<'a>(view: &'a ClusterView, reader: &str) -> anyhow::Result<Option<Senses<'a>>> {
+    let is_listed = view.agents.only.as_deref().is_none_or(|only| reader.split('/').next() == Some(only));
     anyhow::ensure!(
-        is_listed && picture.agents.source.has_list() && picture.umwelts.source.has_list(),
+        is_listed && view.agents.source.has_list() && view.umwelts.source.has_list(),
         "the Agents and Umwelts of your namespace are not listed"
     );
-    let agent = picture.agents.all.iter().find(|agent| agent.key() == reader);
-    Ok(agent.map(|agent| Senses::of(agent, &picture.umwelts.all)).transpose()?)
+    let agent = view.agents.all.iter().find(|agent| agent.key() == reader);
+    Ok(agent.map(|agent| Senses::of(agent, &view.umwelts.all)).transpose()?)
 }
 
-fn status(picture: &Picture, now: Timestamp) -> String {
+fn status(view: &ClusterView, now: Timestamp) -> String {
     let mut summaries = Vec::new();
-    summaries.extend(picture.nodes.source.has_list().then(|| nodes::summary(&picture.nodes.all)));
-    summaries.extend(picture.bindings.source.has_list().then(|| bindings::summary(&picture.bindings.all)));
-    summaries.extend((!picture.agents.all.is_empty()).then(|| agents::summary(&items::agent_rows(picture))));
-    summaries.extend((!picture.proposals.all.is_empty()).then(|| proposals::summary(&picture.proposals.all)));
+    summaries.extend(view.nodes.source.has_list().then(|| nodes::summary(&view.nodes.all)));
+    summaries.extend(view.bindings.source.has_list().then(|| bindings::summary(&view.bindings.all)));
+    summaries.extend((!view.agents.all.is_empty()).then(|| agents::summary(&items::agent_rows(view))));
+    summaries.extend((!view.proposals.all.is_empty()).then(|| proposals::summary(&view.proposals.all)));
     let mut text = strip_str(&summaries.join("\n")).to_string();
-    let events = picture.events();
-    if picture.records.source.has_list() || !events.is_empty() {
+    let events = view.events();
+    if view.records.source.has_list() || !events.is_empty() {
         let events = items::events_table(events.iter().take(EVENTS), |at| age::ago(at, now));
         _ = write!(text, "\n\n{}", list(&events));
     }

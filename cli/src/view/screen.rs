@@ -1,11 +1,11 @@
 //! Draws a cluster on a terminal.
 
-mod arrange;
 mod details;
 pub mod items;
-mod look;
+mod layout;
 #[cfg(test)]
 mod tests;
+mod ui_state;
 
 use anstyle::{AnsiColor, Effects};
 use hatrack_api::hat_binding::Phase;
@@ -17,12 +17,12 @@ use ratatui::layout::Rect;
 use ratatui::style::{Color, Modifier, Style};
 use ratatui::text::{Line, Span};
 
-pub use self::arrange::Panel;
-use self::arrange::{arrange, columns, is_wide};
 use self::items::Item;
-pub use self::look::Look;
+pub use self::layout::Panel;
+use self::layout::{columns, is_wide, layout};
+pub use self::ui_state::UiState;
+use super::cluster_view::{ClusterView, Event, Source};
 use super::nodes::Readiness;
-use super::picture::{Event, Picture, Source};
 use super::table::{Part, Table, wrap};
 use super::{age, bindings, health, proposals};
 use crate::output::style;
@@ -30,58 +30,58 @@ use crate::output::style;
 /// Longest name of a cluster in the first line.
 const NAME_WIDTH: usize = 24;
 
-/// Most lines for the reason why the picture is not live.
-const TROUBLE_LINES: usize = 3;
+/// Most lines for the reason why the view is not live.
+const ERROR_LINES: usize = 3;
 
 /// The columns of `-o wide` have spare numbers from this one on.
 const WIDE_SPARE: u8 = 4;
 
-/// What the drawing depends on besides the picture.
+/// What the drawing depends on besides the view.
 #[derive(Debug, Clone)]
-pub struct Setting {
+pub struct RenderOptions {
     pub now: Timestamp,
     pub zone: TimeZone,
     pub colours: bool,
 }
 
-pub fn draw(frame: &mut Frame<'_>, picture: &Picture, look: &Look, setting: &Setting) {
+pub fn draw(frame: &mut Frame<'_>, view: &ClusterView, ui: &UiState, options: &RenderOptions) {
     let screen = frame.area();
-    let painter = Painter { picture, look, setting, wide: is_wide(screen) };
-    painter.line(frame, screen, 0, &headline(picture, setting.now, &setting.zone));
-    let columns = columns(screen, look.panel());
+    let painter = Painter { view, ui, options, wide: is_wide(screen) };
+    painter.line(frame, screen, 0, &headline(view, options.now, &options.zone));
+    let columns = columns(screen, ui.panel());
     let rows = |panel| if columns.concat().contains(&panel) { painter.rows(panel) } else { Vec::new() };
     let rows = Panel::ALL.map(rows);
-    let trouble = trouble_lines(picture, screen.width);
-    let head = (1..).zip(&trouble).last().map_or(1, |(row, _)| row + 1);
+    let error = error_lines(view, screen.width);
+    let head = (1..).zip(&error).last().map_or(1, |(row, _)| row + 1);
     let wanted = |panel: Panel, width| {
         let items = &rows[panel as usize];
         let wrapped = painter.wrapped(panel, items, width, screen.height.into());
         wrapped.map_or(items.len(), |lines| lines.iter().skip(has_headers(panel, items).into()).map(Vec::len).sum())
     };
-    let arrangement = arrange(screen, head, look.panel(), wanted);
-    let Some(footer) = arrangement.footer else { return };
-    painter.line(frame, footer, 0, &[(look.keys(), style::DIM)]);
-    for (row, line) in (1..).zip(trouble) {
+    let layout = layout(screen, head, ui.panel(), wanted);
+    let Some(footer) = layout.footer else { return };
+    painter.line(frame, footer, 0, &[(ui.keys(), style::DIM)]);
+    for (row, line) in (1..).zip(error) {
         painter.line(frame, screen, row, &[(format!(" {line}"), style::ERROR)]);
     }
-    if let (Some(text), Some(room)) = (painter.text(), arrangement.room()) {
-        let scrolled = look.scrolled().min(text.len().saturating_sub(1));
+    if let (Some(text), Some(room)) = (painter.text(), layout.room()) {
+        let scrolled = ui.scrolled().min(text.len().saturating_sub(1));
         for (row, part) in (0..room.height).zip(text.into_iter().skip(scrolled)) {
             painter.line(frame, room, row, &[part]);
         }
         return;
     }
-    for (panel, area) in arrangement.panels {
+    for (panel, area) in layout.panels {
         painter.panel(frame, (panel, &rows[panel as usize]), area);
     }
 }
 
-fn trouble_lines(picture: &Picture, width: u16) -> Vec<String> {
-    let mut lines = wrap(&clean(picture.problem()), usize::from(width).saturating_sub(1));
+fn error_lines(view: &ClusterView, width: u16) -> Vec<String> {
+    let mut lines = wrap(&clean(view.problem()), usize::from(width).saturating_sub(1));
     lines.retain(|line| !line.is_empty());
     // The cause is at the end of an error.
-    if lines.len() > TROUBLE_LINES {
-        lines.drain(1..=lines.len() - TROUBLE_LINES);
+    if lines.len() > ERROR_LINES {
+        lines.drain(1..=lines.len() - ERROR_LINES);
         lines[0].push('…');
     }
     lines
@@ -91,38 +91,38 @@ fn has_headers(panel: Panel, items: &[Item<'_>]) -> bool {
     panel != Panel::Events && !items.is_empty()
 }
 
-/// The first line of the text output: how current the picture is, the counts, and why it is not live.
-pub fn summary(picture: &Picture, now: Timestamp, zone: &TimeZone) -> String {
-    let line: String = headline(picture, now, zone).into_iter().map(|(text, _)| text).collect();
-    format!("{line}{}", clean(picture.problem())).trim().to_owned()
+/// The first line of the text output: how current the view is, the counts, and why it is not live.
+pub fn summary(view: &ClusterView, now: Timestamp, zone: &TimeZone) -> String {
+    let line: String = headline(view, now, zone).into_iter().map(|(text, _)| text).collect();
+    format!("{line}{}", clean(view.problem())).trim().to_owned()
 }
 
 struct Painter<'a> {
-    picture: &'a Picture,
-    look: &'a Look,
-    setting: &'a Setting,
+    view: &'a ClusterView,
+    ui: &'a UiState,
+    options: &'a RenderOptions,
     /// Whether there is room for the columns of `-o wide`.
     wide: bool,
 }
 
 impl Painter<'_> {
     fn rows(&self, panel: Panel) -> Vec<Item<'_>> {
-        items::all(self.picture, panel, self.look.filter())
+        items::all(self.view, panel, self.ui.filter())
     }
 
     /// The text that covers the panels: details or help.
     fn text(&self) -> Option<Vec<Part>> {
-        if self.look.shows_help() {
-            return Some(look::help());
+        if self.ui.shows_help() {
+            return Some(ui_state::help());
         }
-        let item = self.look.opened(self.picture)?;
-        Some(details::of(&item, &self.picture.option, self.setting.now))
+        let item = self.ui.opened(self.view)?;
+        Some(details::of(&item, &self.view.option, self.options.now))
     }
 
     /// The table of some rows, and its width in a panel.
     fn table(&self, panel: Panel, items: &[Item<'_>], width: u16) -> (Table, usize) {
         let width = usize::from(width).saturating_sub(1);
-        (items::table(panel, items, self.wide, self.setting).without_spare(WIDE_SPARE, width), width)
+        (items::table(panel, items, self.wide, self.options).without_spare(WIDE_SPARE, width), width)
     }
 
     /// The lines of the titles and of all rows, with long texts wrapped. `None` if the rows need more than `room` lines.
@@ -134,13 +134,13 @@ impl Painter<'_> {
     }
 
     fn panel(&self, frame: &mut Frame<'_>, (panel, items): (Panel, &[Item<'_>]), area: Rect) {
-        let is_chosen = panel == self.look.panel();
+        let is_chosen = panel == self.ui.panel();
         let title = self.title(panel, items.len(), is_chosen, area.width);
         self.line(frame, area, 0, &[(title, style::HEADING)]);
         let has_headers = has_headers(panel, items);
         let rows = usize::from(area.height).saturating_sub(1 + usize::from(has_headers));
-        let selected = if is_chosen { self.look.position(panel, items) } else { 0 };
-        let window = arrange::window(selected, rows, items.len());
+        let selected = if is_chosen { self.ui.position(panel, items) } else { 0 };
+        let window = layout::window(selected, rows, items.len());
         let entries = self.wrapped(panel, items, area.width, rows).unwrap_or_else(|| {
             let (table, width) = self.table(panel, &items[window.clone()], area.width);
             table.parts(Some(width), has_headers, 0).into_iter().map(|line| vec![line]).collect()
@@ -165,7 +165,7 @@ impl Painter<'_> {
     /// `-NODES, 3 match "gpu"----`.
     fn title(&self, panel: Panel, count: usize, is_chosen: bool, width: u16) -> String {
         let line = if is_chosen { "=" } else { "-" };
-        let note = match (items::source(self.picture, panel), self.look.filter()) {
+        let note = match (items::source(self.view, panel), self.ui.filter()) {
             (Source::Refused, _) => ": you may not list them".to_owned(),
             (Source::NotServed, _) => ": the cluster has no such resource type".to_owned(),
             (Source::Awaited, _) => ": waiting for the cluster".to_owned(),
@@ -174,8 +174,8 @@ impl Painter<'_> {
             (_, filter) => format!(": {count} with \"{}\"", clean(filter)),
         };
         let only =
-            items::only(self.picture, panel).map(|namespace| format!(" in {}", clean(namespace))).unwrap_or_default();
-        let is_partial = panel == Panel::Proposals && self.picture.is_held_unknown;
+            items::only(self.view, panel).map(|namespace| format!(" in {}", clean(namespace))).unwrap_or_default();
+        let is_partial = panel == Panel::Proposals && self.view.is_held_unknown;
         let partial = if is_partial { "; held requests unknown" } else { "" };
         let title = format!("{line}{}{only}{note}{partial}", panel.title());
         let rest = usize::from(width).saturating_sub(title.chars().count());
@@ -197,7 +197,7 @@ impl Painter<'_> {
         let modifiers = [(Effects::BOLD, Modifier::BOLD), (Effects::DIMMED, Modifier::DIM)];
         let modifiers = modifiers.into_iter().filter(|(effect, _)| effects.contains(*effect));
         let plain = modifiers.fold(Style::new(), |style, (_, modifier)| style.add_modifier(modifier));
-        match style.get_fg_color().filter(|_| self.setting.colours) {
+        match style.get_fg_color().filter(|_| self.options.colours) {
             Some(anstyle::Color::Ansi(colour)) => plain.fg(colour_of(colour)),
             _ => plain,
         }
@@ -216,24 +216,23 @@ const fn colour_of(colour: AnsiColor) -> Color {
 }
 
 /// ` home   LIVE 14:03   4/5 nodes ready   2 hats worn   1 request waits`.
-fn headline(picture: &Picture, now: Timestamp, zone: &TimeZone) -> Vec<Part> {
-    let name: String = clean(&picture.name).chars().take(NAME_WIDTH).collect();
-    let (state, state_style) = match picture.source() {
+fn headline(view: &ClusterView, now: Timestamp, zone: &TimeZone) -> Vec<Part> {
+    let name: String = clean(&view.name).chars().take(NAME_WIDTH).collect();
+    let (state, state_style) = match view.source() {
         Source::Live => (format!("LIVE {}", items::time_of_day(now, zone, "%H:%M")), style::SUCCESS),
         Source::Old(at) => (format!("LAST KNOWN, {}", age::ago(at, now)), style::WARNING),
         Source::Awaited => ("CONNECTING".to_owned(), style::WARNING),
         Source::Refused | Source::NotServed => ("NO ACCESS".to_owned(), style::ERROR),
     };
-    let nodes = &picture.nodes.all;
+    let nodes = &view.nodes.all;
     let ready = nodes.iter().filter(|node| Readiness::of(node) == Readiness::Ready).count();
-    let count = |wanted: fn(Phase) -> bool| {
-        picture.bindings.all.iter().filter(|binding| wanted(bindings::phase(binding))).count()
-    };
+    let count =
+        |wanted: fn(Phase) -> bool| view.bindings.all.iter().filter(|binding| wanted(bindings::phase(binding))).count();
     let (worn, waiting) = (count(Phase::is_worn), count(|phase| phase == Phase::Pending));
     let hats = if worn == 1 { "hat" } else { "hats" };
     let requests = if waiting == 1 { "request waits" } else { "requests wait" };
-    let to_review = proposals::to_review(&picture.proposals.all) + picture.held.len();
-    let unhealthy = picture.bindings.all.iter().filter(|binding| health::is_unhealthy(binding)).count();
+    let to_review = proposals::to_review(&view.proposals.all) + view.held.len();
+    let unhealthy = view.bindings.all.iter().filter(|binding| health::is_unhealthy(binding)).count();
     let alarm = |is_alarming| if is_alarming { style::WARNING } else { style::PLAIN };
     vec![
         (format!(" {name}   "), style::HEADING),

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::clock;
 use crate::live::Live;
-use crate::view::screen::{self, Look, Setting};
+use crate::view::screen::{self, RenderOptions, UiState};
 
 /// The pause between two drawings while the cluster changes.
 const SHORTEST: Duration = Duration::from_millis(100);
@@ -24,7 +24,7 @@ const LONGEST: Duration = Duration::from_secs(1);
 
 /// Takes over the terminal until the user quits. It is usable again afterwards, also after an error or a panic.
 pub async fn run(live: &mut Live, colours: bool) -> anyhow::Result<()> {
-    // With NO_COLOR, the library would write sequences that also end reverse video. `Setting::colours` leaves colours out.
+    // With NO_COLOR, the library would write sequences that also end reverse video. `RenderOptions::colours` leaves colours out.
     force_color_output(true);
     let shown = match ratatui::try_init() {
         Ok(mut terminal) => show(&mut terminal, live, colours).await,
@@ -35,17 +35,17 @@ pub async fn run(live: &mut Live, colours: bool) -> anyhow::Result<()> {
 }
 
 async fn show(terminal: &mut DefaultTerminal, live: &mut Live, colours: bool) -> anyhow::Result<()> {
-    let (mut look, mut input) = (Look::default(), input());
+    let (mut ui, mut input) = (UiState::default(), input());
     let (mut terminated, mut hung_up) = (signal(SignalKind::terminate())?, signal(SignalKind::hangup())?);
     loop {
-        let setting = Setting { now: clock::now(), zone: TimeZone::system(), colours };
-        terminal.draw(|frame| screen::draw(frame, &live.picture(), &look, &setting))?;
+        let options = RenderOptions { now: clock::now(), zone: TimeZone::system(), colours };
+        terminal.draw(|frame| screen::draw(frame, &live.view(), &ui, &options))?;
         let drawn = Instant::now();
         let mut next = drawn + LONGEST;
         loop {
             tokio::select! {
                 event = input.recv() => match event.transpose().context("failed to read from the terminal")? {
-                    Some(Event::Key(key)) if !look.press(key, &live.picture()) => return Ok(()),
+                    Some(Event::Key(key)) if !ui.press(key, &live.view()) => return Ok(()),
                     Some(_) => break,
                     None => return Ok(()),
                 },

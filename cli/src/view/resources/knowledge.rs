@@ -9,7 +9,7 @@ use super::Resource;
 use crate::hints::apply_manifests;
 use crate::output::lines;
 use crate::view::age;
-use crate::view::picture::{Objects, Picture, Source};
+use crate::view::cluster_view::{ClusterView, Objects, Source};
 use crate::view::screen::Panel;
 use crate::view::table::MAX_QUOTED;
 
@@ -64,30 +64,30 @@ pub struct Knowledge<'a> {
     others: Vec<List<'a>>,
     /// Whether a list is on its way that only filters the subject, or fills one of its columns.
     is_detail_awaited: bool,
-    trouble: &'a str,
+    error: &'a str,
 }
 
 impl<'a> Knowledge<'a> {
-    pub fn of(picture: &'a Picture, resource: &Resource) -> Self {
-        let (nodes, bindings) = (List::of("nodes", &picture.nodes), List::of("bindings", &picture.bindings));
-        let (agents, proposals) = (List::of("agents", &picture.agents), List::of("proposals", &picture.proposals));
+    pub fn of(view: &'a ClusterView, resource: &Resource) -> Self {
+        let (nodes, bindings) = (List::of("nodes", &view.nodes), List::of("bindings", &view.bindings));
+        let (agents, proposals) = (List::of("agents", &view.agents), List::of("proposals", &view.proposals));
         let (subject, others, is_detail_awaited) = match resource {
             Resource::Status => {
-                let others = vec![nodes, bindings, List::of("records", &picture.records)];
+                let others = vec![nodes, bindings, List::of("records", &view.records)];
                 (None, others, agents.is_awaited || proposals.is_awaited)
             }
             Resource::Nodes | Resource::Node(_) => (Some(nodes), vec![], false),
             Resource::Hats | Resource::Hat(_) => {
-                (Some(List::of("hats", &picture.hats)), vec![bindings, List::of("policies", &picture.policies)], false)
+                (Some(List::of("hats", &view.hats)), vec![bindings, List::of("policies", &view.policies)], false)
             }
             Resource::Bindings | Resource::Binding(_) => (Some(bindings), vec![], false),
             Resource::Society(Panel::Agents, _) => (Some(agents), vec![], bindings.is_awaited),
             Resource::Society(Panel::Proposals, _) => (Some(proposals), vec![], false),
             Resource::Society(..) => {
-                (Some(List::of("signals", &picture.signals)), vec![], agents.is_awaited || picture.umwelts.is_awaited())
+                (Some(List::of("signals", &view.signals)), vec![], agents.is_awaited || view.umwelts.is_awaited())
             }
         };
-        Self { subject, others, is_detail_awaited, trouble: &picture.trouble }
+        Self { subject, others, is_detail_awaited, error: &view.error }
     }
 
     fn lists(&self) -> impl Iterator<Item = &List<'a>> {
@@ -96,7 +96,7 @@ impl<'a> Knowledge<'a> {
 
     /// Whether a first list is on its way, and no request has failed.
     pub fn is_awaited(&self) -> bool {
-        self.trouble.is_empty() && (self.is_detail_awaited || self.lists().any(|list| list.is_awaited))
+        self.error.is_empty() && (self.is_detail_awaited || self.lists().any(|list| list.is_awaited))
     }
 
     /// The whole answer if there is nothing to show.
@@ -106,8 +106,8 @@ impl<'a> Knowledge<'a> {
             None if self.others.iter().any(|list| list.source.has_list()) => return None,
             None => self.others.first()?,
         };
-        let has_failed = *list.source == Source::Awaited && !self.trouble.is_empty();
-        let error = has_failed.then(|| format!("last error: {}", quote(self.trouble, MAX_QUOTED)));
+        let has_failed = *list.source == Source::Awaited && !self.error.is_empty();
+        let error = has_failed.then(|| format!("last error: {}", quote(self.error, MAX_QUOTED)));
         Some(lines([list.lack()?].into_iter().chain(error)))
     }
 

@@ -11,7 +11,7 @@ use kube::ResourceExt;
 use super::items::Item;
 use crate::cluster::kind::Kind;
 use crate::output::style;
-use crate::view::picture::Event;
+use crate::view::cluster_view::Event;
 use crate::view::table::{Part, Table, wrap};
 use crate::view::{agents, bindings, device, nodes, proposals, signals, wearer};
 

@@ -10,12 +10,12 @@ use k8s_openapi::jiff::Timestamp;
 use k8s_openapi::jiff::tz::TimeZone;
 use kube::ResourceExt;
 
-use super::Setting;
-use super::arrange::Panel;
+use super::RenderOptions;
+use super::layout::Panel;
 use crate::clock;
 use crate::cluster::kind::Kind;
 use crate::output::style;
-use crate::view::picture::{Event, Picture, Source};
+use crate::view::cluster_view::{ClusterView, Event, Source};
 use crate::view::table::{Cell, Column, Table};
 use crate::view::{agents, bindings, devices, health, nodes, proposals, signals, wearer};
 
@@ -92,20 +92,20 @@ impl Item<'_> {
 }
 
 /// The rows of a panel that contain the filter, those with problems first.
-pub fn all<'a>(picture: &'a Picture, panel: Panel, filter: &str) -> Vec<Item<'a>> {
+pub fn all<'a>(view: &'a ClusterView, panel: Panel, filter: &str) -> Vec<Item<'a>> {
     let mut items: Vec<Item<'a>> = match panel {
-        Panel::Nodes => nodes::worst_first(&picture.nodes.all).into_iter().map(Item::Node).collect(),
-        Panel::Hats => bindings::waiting_first(&picture.bindings.all).into_iter().map(Item::Binding).collect(),
+        Panel::Nodes => nodes::worst_first(&view.nodes.all).into_iter().map(Item::Node).collect(),
+        Panel::Hats => bindings::waiting_first(&view.bindings.all).into_iter().map(Item::Binding).collect(),
         Panel::Devices => {
-            devices::all(&picture.nodes.all).into_iter().map(|(node, device)| Item::Device(node, device)).collect()
+            devices::all(&view.nodes.all).into_iter().map(|(node, device)| Item::Device(node, device)).collect()
         }
-        Panel::Events => picture.events().into_iter().map(Item::Event).collect(),
-        Panel::Agents => agent_rows(picture).into_iter().map(Item::Agent).collect(),
+        Panel::Events => view.events().into_iter().map(Item::Event).collect(),
+        Panel::Agents => agent_rows(view).into_iter().map(Item::Agent).collect(),
         Panel::Proposals => {
-            let proposals = proposals::waiting_first(&picture.proposals.all).into_iter().map(Item::Proposal);
-            picture.held.iter().map(Item::Held).chain(proposals).collect()
+            let proposals = proposals::waiting_first(&view.proposals.all).into_iter().map(Item::Proposal);
+            view.held.iter().map(Item::Held).chain(proposals).collect()
         }
-        Panel::Signals => strongest_first(&picture.signals.all, clock::now()).into_iter().map(Item::Signal).collect(),
+        Panel::Signals => strongest_first(&view.signals.all, clock::now()).into_iter().map(Item::Signal).collect(),
     };
     if !filter.is_empty() {
         let filter = filter.to_lowercase();
@@ -115,38 +115,38 @@ pub fn all<'a>(picture: &'a Picture, panel: Panel, filter: &str) -> Vec<Item<'a>
 }
 
 /// An agent is not Silent just because the cluster is.
-pub fn agent_rows(picture: &Picture) -> Vec<agents::Row<'_>> {
-    let at = if let Source::Old(at) = picture.agents.source { at } else { clock::now() };
-    let is_covered = picture.bindings.only.is_none() || picture.bindings.only == picture.agents.only;
-    let are_known = picture.bindings.source.has_list() && is_covered;
-    agents::worst_first(&picture.agents.all, are_known.then_some(&picture.bindings.all), at)
+pub fn agent_rows(view: &ClusterView) -> Vec<agents::Row<'_>> {
+    let at = if let Source::Old(at) = view.agents.source { at } else { clock::now() };
+    let is_covered = view.bindings.only.is_none() || view.bindings.only == view.agents.only;
+    let are_known = view.bindings.source.has_list() && is_covered;
+    agents::worst_first(&view.agents.all, are_known.then_some(&view.bindings.all), at)
 }
 
 /// The namespace of the rows of a panel, if the user may not list all.
-pub fn only(picture: &Picture, panel: Panel) -> Option<&str> {
+pub fn only(view: &ClusterView, panel: Panel) -> Option<&str> {
     match panel {
-        Panel::Agents => picture.agents.only.as_deref(),
-        Panel::Proposals => picture.proposals.only.as_deref(),
-        Panel::Signals => picture.signals.only.as_deref(),
-        Panel::Hats => picture.bindings.only.as_deref(),
+        Panel::Agents => view.agents.only.as_deref(),
+        Panel::Proposals => view.proposals.only.as_deref(),
+        Panel::Signals => view.signals.only.as_deref(),
+        Panel::Hats => view.bindings.only.as_deref(),
         Panel::Nodes | Panel::Devices | Panel::Events => None,
     }
 }
 
 /// How current the rows of a panel are.
-pub const fn source(picture: &Picture, panel: Panel) -> &Source {
+pub const fn source(view: &ClusterView, panel: Panel) -> &Source {
     match panel {
-        Panel::Nodes | Panel::Devices => &picture.nodes.source,
-        Panel::Hats => &picture.bindings.source,
-        Panel::Events => &picture.records.source,
-        Panel::Agents => &picture.agents.source,
-        Panel::Proposals => &picture.proposals.source,
-        Panel::Signals => &picture.signals.source,
+        Panel::Nodes | Panel::Devices => &view.nodes.source,
+        Panel::Hats => &view.bindings.source,
+        Panel::Events => &view.records.source,
+        Panel::Agents => &view.agents.source,
+        Panel::Proposals => &view.proposals.source,
+        Panel::Signals => &view.signals.source,
     }
 }
 
-pub fn table(panel: Panel, items: &[Item<'_>], wide: bool, setting: &Setting) -> Table {
-    let now = setting.now;
+pub fn table(panel: Panel, items: &[Item<'_>], wide: bool, options: &RenderOptions) -> Table {
+    let now = options.now;
     match panel {
         Panel::Nodes if wide => nodes::table(nodes_of(items), wide, now),
         Panel::Nodes => nodes::short_table(nodes_of(items), now),
@@ -173,7 +173,7 @@ pub fn table(panel: Panel, items: &[Item<'_>], wide: bool, setting: &Setting) ->
         }
         Panel::Events => {
             let events = items.iter().filter_map(|item| if let Item::Event(event) = item { Some(event) } else { None });
-            events_table(events, |at| clock(at, now, &setting.zone))
+            events_table(events, |at| clock(at, now, &options.zone))
         }
     }
 }

@@ -9,7 +9,7 @@ use ratatui::buffer::{Buffer, Cell};
 use ratatui::style::{Color, Modifier};
 use serde_json::json;
 
-use super::{Change, Look, Picture, binding, bindings, condition, draw, node, nodes, now, records, setting};
+use super::{Change, ClusterView, UiState, binding, bindings, condition, draw, node, nodes, now, options, records};
 
 /// The size of a character, and the margin of the picture, in pixels.
 const WIDTH: usize = 8;
@@ -87,14 +87,14 @@ fn svg(screen: &Buffer) -> String {
 /// `HATRACK_RECORD=1` writes the picture.
 #[test]
 fn the_manual_shows_the_screen_in_colour() {
-    let (mut picture, (nodes, bindings)) = (Picture::of("home".to_owned(), String::new()), cluster());
-    picture.apply(Change::All(nodes), now());
-    picture.apply(Change::All(bindings), now());
-    picture.apply(Change::All(records()), now());
-    picture.apply::<Hat>(Change::All(Vec::new()), now());
-    picture.apply::<HatPolicy>(Change::All(Vec::new()), now());
+    let (mut view, (nodes, bindings)) = (ClusterView::of("home".to_owned(), String::new()), cluster());
+    view.apply(Change::All(nodes), now());
+    view.apply(Change::All(bindings), now());
+    view.apply(Change::All(records()), now());
+    view.apply::<Hat>(Change::All(Vec::new()), now());
+    view.apply::<HatPolicy>(Change::All(Vec::new()), now());
     let mut terminal = Terminal::new(TestBackend::new(100, 24)).unwrap();
-    terminal.draw(|frame| draw(frame, &picture, &Look::default(), &setting(true))).unwrap();
+    terminal.draw(|frame| draw(frame, &view, &UiState::default(), &options(true))).unwrap();
     let (drawn, file) = (svg(terminal.backend().buffer()), concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/top.svg"));
     if std::env::var_os("HATRACK_RECORD").is_some() {
         std::fs::write(file, &drawn).unwrap();

@@ -54,12 +54,12 @@ impl Panel {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub struct Arrangement {
+pub struct ScreenLayout {
     pub panels: Vec<(Panel, Rect)>,
     pub footer: Option<Rect>,
 }
 
-impl Arrangement {
+impl ScreenLayout {
     /// The area of all panels.
     pub fn room(&self) -> Option<Rect> {
         self.panels.iter().map(|(_, area)| *area).reduce(Rect::union)
@@ -93,10 +93,10 @@ pub fn columns(screen: Rect, chosen: Panel) -> Vec<Vec<Panel>> {
 }
 
 /// Divides a screen below its first lines. `wanted` is the number of lines that a panel of a width could fill.
-pub fn arrange(screen: Rect, head: u16, chosen: Panel, wanted: impl Fn(Panel, u16) -> usize) -> Arrangement {
+pub fn layout(screen: Rect, head: u16, chosen: Panel, wanted: impl Fn(Panel, u16) -> usize) -> ScreenLayout {
     let columns = columns(screen, chosen);
     if columns.is_empty() {
-        return Arrangement { panels: Vec::new(), footer: None };
+        return ScreenLayout { panels: Vec::new(), footer: None };
     }
     let room = Rect { y: screen.y + head, height: screen.height - head - 1, ..screen };
     let footer = Some(Rect { y: room.bottom(), height: 1, ..screen });
@@ -119,7 +119,7 @@ pub fn arrange(screen: Rect, head: u16, chosen: Panel, wanted: impl Fn(Panel, u1
         }
         columns => columns.iter().flat_map(|panels| stack(room, panels)).collect(),
     };
-    Arrangement { panels, footer }
+    ScreenLayout { panels, footer }
 }
 
 /// The heights of panels that stand on each other. Each gets an equal share, except for what it does not need; the last one gets the rest.
@@ -160,12 +160,12 @@ mod tests {
         for (width, height) in [(80, 24), (100, 30), (159, 60), (160, 40), (200, 60), (240, 40), (60, 15), (40, 8)] {
             for (chosen, head) in Panel::ALL.into_iter().flat_map(|panel| [(panel, 1), (panel, 2)]) {
                 let screen = Rect::new(0, 0, width, height);
-                let arrangement = arrange(screen, head, chosen, |panel, _| 7 * panel as usize);
-                let lines: u32 = arrangement.panels.iter().map(|(_, area)| area.area()).sum();
+                let layout = layout(screen, head, chosen, |panel, _| 7 * panel as usize);
+                let lines: u32 = layout.panels.iter().map(|(_, area)| area.area()).sum();
                 let rows = u32::from(height - head - 1);
                 let gap = if columns(screen, chosen).len() > 1 { rows } else { 0 };
                 assert_eq!(lines + gap, u32::from(width) * rows, "{width}x{height}");
-                assert!(arrangement.panels.iter().any(|(panel, _)| *panel == chosen), "{width}x{height} {chosen:?}");
+                assert!(layout.panels.iter().any(|(panel, _)| *panel == chosen), "{width}x{height} {chosen:?}");
             }
         }
     }

@@ -1,6 +1,6 @@
 //! What is known about a cluster right now, to look at.
 //!
-//! Only `view` can read the objects, because some of them may be out of date.
+//! Only the module `view` can read the objects, because some of them may be out of date.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
@@ -79,7 +79,7 @@ pub struct Event {
 }
 
 #[derive(Debug, Default)]
-pub struct Picture {
+pub struct ClusterView {
     pub name: String,
     /// The option that selects the cluster, for commands to type: ` --cluster lab`.
     pub option: String,
@@ -88,7 +88,7 @@ pub struct Picture {
     pub(super) bindings: Objects<HatBinding>,
     pub(super) policies: Objects<HatPolicy>,
     pub(super) records: Objects<HatSwap>,
-    /// These four are optional. They are not saved, and do not count for how current the picture is.
+    /// These four are optional. They are not saved, and do not count for how current the view is.
     pub(super) agents: Objects<Agent>,
     pub(super) umwelts: Objects<Umwelt>,
     pub(super) signals: Objects<Pheromone>,
@@ -99,12 +99,12 @@ pub struct Picture {
     /// Changes since the start that have no record, the latest first.
     events: VecDeque<Event>,
     /// Why the last request failed. Empty while the cluster answers.
-    pub trouble: String,
+    pub error: String,
 }
 
-/// A kind in the picture.
-pub trait Pictured: Kind {
-    fn objects(picture: &mut Picture) -> &mut Objects<Self>;
+/// A kind in the view.
+pub trait ViewKind: Kind {
+    fn objects(view: &mut ClusterView) -> &mut Objects<Self>;
 
     /// Describes a change. `old` is absent for a new object, and `new` for one that was deleted. Empty if the change is not an event.
     fn describe(_old: Option<&Self>, _new: Option<&Self>) -> String {
@@ -112,9 +112,9 @@ pub trait Pictured: Kind {
     }
 }
 
-impl Pictured for ClusterNode {
-    fn objects(picture: &mut Picture) -> &mut Objects<Self> {
-        &mut picture.nodes
+impl ViewKind for ClusterNode {
+    fn objects(view: &mut ClusterView) -> &mut Objects<Self> {
+        &mut view.nodes
     }
 
     fn describe(old: Option<&Self>, new: Option<&Self>) -> String {
@@ -126,9 +126,9 @@ impl Pictured for ClusterNode {
     }
 }
 
-impl Pictured for HatBinding {
-    fn objects(picture: &mut Picture) -> &mut Objects<Self> {
-        &mut picture.bindings
+impl ViewKind for HatBinding {
+    fn objects(view: &mut ClusterView) -> &mut Objects<Self> {
+        &mut view.bindings
     }
 
     /// Only new requests and problems, because the other changes have records.
@@ -141,9 +141,9 @@ impl Pictured for HatBinding {
     }
 }
 
-impl Pictured for Agent {
-    fn objects(picture: &mut Picture) -> &mut Objects<Self> {
-        &mut picture.agents
+impl ViewKind for Agent {
+    fn objects(view: &mut ClusterView) -> &mut Objects<Self> {
+        &mut view.agents
     }
 
     fn describe(old: Option<&Self>, new: Option<&Self>) -> String {
@@ -157,9 +157,9 @@ impl Pictured for Agent {
     }
 }
 
-impl Pictured for Proposal {
-    fn objects(picture: &mut Picture) -> &mut Objects<Self> {
-        &mut picture.proposals
+impl ViewKind for Proposal {
+    fn objects(view: &mut ClusterView) -> &mut Objects<Self> {
+        &mut view.proposals
     }
 
     fn describe(old: Option<&Self>, new: Option<&Self>) -> String {
@@ -169,17 +169,17 @@ impl Pictured for Proposal {
     }
 }
 
-macro_rules! pictured {
+macro_rules! view_kinds {
     ($($kind:ty: $field:ident;)*) => {$(
-        impl Pictured for $kind {
-            fn objects(picture: &mut Picture) -> &mut Objects<Self> {
-                &mut picture.$field
+        impl ViewKind for $kind {
+            fn objects(view: &mut ClusterView) -> &mut Objects<Self> {
+                &mut view.$field
             }
         }
     )*};
 }
 
-pictured! {
+view_kinds! {
     Hat: hats;
     HatPolicy: policies;
     HatSwap: records;
@@ -187,19 +187,19 @@ pictured! {
     Pheromone: signals;
 }
 
-impl Picture {
+impl ClusterView {
     pub fn of(name: String, option: String) -> Self {
         Self { name, option, ..Self::default() }
     }
 
     /// Starts from the last known state, so that there is something to see at once.
-    pub fn recall<K: Pictured>(&mut self, known: LastKnown<Vec<K>>) {
+    pub fn recall<K: ViewKind>(&mut self, known: LastKnown<Vec<K>>) {
         let objects = K::objects(self);
         objects.all = sorted(known.state);
         objects.source = Source::Old(known.seen_at);
     }
 
-    pub fn apply<K: Pictured>(&mut self, change: Change<K>, now: Timestamp) {
+    pub fn apply<K: ViewKind>(&mut self, change: Change<K>, now: Timestamp) {
         let objects = K::objects(self);
         let mut described = Vec::new();
         let mut note = |key: &str, text: String| {
@@ -237,7 +237,7 @@ impl Picture {
             Change::Error(error) => return self.fail::<K>(&error, false, now),
         }
         objects.is_unsaved = true;
-        self.trouble.clear();
+        self.error.clear();
         for event in described {
             self.events.push_front(event);
         }
@@ -245,7 +245,7 @@ impl Picture {
     }
 
     /// The list of a kind can no longer be followed. If the user may not read it any more, it is removed.
-    pub fn fail<K: Pictured>(&mut self, error: &anyhow::Error, is_denied: bool, now: Timestamp) {
+    pub fn fail<K: ViewKind>(&mut self, error: &anyhow::Error, is_denied: bool, now: Timestamp) {
         let objects = K::objects(self);
         if is_denied {
             *objects = Objects { source: Source::Refused, ..Objects::default() };
@@ -255,21 +255,21 @@ impl Picture {
         if objects.source == Source::Live {
             objects.source = Source::Old(now);
         }
-        self.trouble = format!("{error:#}");
+        self.error = format!("{error:#}");
     }
 
     /// The cluster has no resource type for a kind.
-    pub fn lack<K: Pictured>(&mut self) {
+    pub fn lack<K: ViewKind>(&mut self) {
         *K::objects(self) = Objects { source: Source::NotServed, ..Objects::default() };
     }
 
     /// The list of a kind is that of one namespace, or of all.
-    pub fn limit<K: Pictured>(&mut self, namespace: Option<String>) {
+    pub fn limit<K: ViewKind>(&mut self, namespace: Option<String>) {
         K::objects(self).only = namespace;
     }
 
     /// Sets the objects of a kind that cannot be read. Each new one is an event.
-    pub fn set_unreadable<K: Pictured>(&mut self, unreadable: BTreeMap<String, String>, now: Timestamp) {
+    pub fn set_unreadable<K: ViewKind>(&mut self, unreadable: BTreeMap<String, String>, now: Timestamp) {
         let before = std::mem::replace(&mut K::objects(self).unreadable, unreadable.clone());
         for (about, text) in unreadable.into_iter().filter(|(key, _)| !before.contains_key(key)) {
             self.events.push_front(Event { at: now, kind: K::NOUN, about, text });
@@ -291,7 +291,7 @@ impl Picture {
             &proposals.unreadable,
         ];
         let first = kinds.into_iter().flat_map(BTreeMap::values).next();
-        first.filter(|_| self.trouble.is_empty()).unwrap_or(&self.trouble)
+        first.filter(|_| self.error.is_empty()).unwrap_or(&self.error)
     }
 
     /// The cluster has not answered since a time.
@@ -301,7 +301,7 @@ impl Picture {
                 *source = Source::Old(since);
             }
         }
-        self.trouble = format!("{error:#}");
+        self.error = format!("{error:#}");
     }
 
     fn sources_mut(&mut self) -> [&mut Source; 9] {
@@ -319,7 +319,7 @@ impl Picture {
         ]
     }
 
-    /// How current the whole picture is: as its oldest part. `Awaited` if nothing is known yet.
+    /// How current the whole view is: as its oldest part. `Awaited` if nothing is known yet.
     pub fn source(&self) -> Source {
         let Self { nodes, hats, bindings, policies, records, .. } = self;
         let all = [&nodes.source, &hats.source, &bindings.source, &policies.source, &records.source];

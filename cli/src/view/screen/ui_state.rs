@@ -2,10 +2,10 @@
 
 use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyEventKind, KeyModifiers};
 
-use super::arrange::Panel;
 use super::items::{self, Item};
+use super::layout::Panel;
 use crate::output::style;
-use crate::view::picture::Picture;
+use crate::view::cluster_view::ClusterView;
 use crate::view::table::Part;
 
 /// Number of rows that Page Up and Page Down move by.
@@ -46,7 +46,7 @@ struct Selection {
 }
 
 #[derive(Debug, Clone, Default)]
-pub struct Look {
+pub struct UiState {
     panel: Panel,
     mode: Mode,
     filter: String,
@@ -55,7 +55,7 @@ pub struct Look {
     scrolled: usize,
 }
 
-impl Look {
+impl UiState {
     pub const fn panel(&self) -> Panel {
         self.panel
     }
@@ -83,8 +83,8 @@ impl Look {
     }
 
     /// The row that is shown in detail.
-    pub fn opened<'a>(&self, picture: &'a Picture) -> Option<Item<'a>> {
-        let mut items = items::all(picture, self.panel, &self.filter);
+    pub fn opened<'a>(&self, view: &'a ClusterView) -> Option<Item<'a>> {
+        let mut items = items::all(view, self.panel, &self.filter);
         if self.mode != Mode::Details || items.is_empty() {
             return None;
         }
@@ -100,7 +100,7 @@ impl Look {
     }
 
     /// Handles a key. Returns `false` if the user quits.
-    pub fn press(&mut self, key: KeyEvent, picture: &Picture) -> bool {
+    pub fn press(&mut self, key: KeyEvent, view: &ClusterView) -> bool {
         if key.kind == KeyEventKind::Release {
             return true;
         }
@@ -110,7 +110,7 @@ impl Look {
             (Mode::Find, code) => self.find(code),
             (_, KeyCode::Char('q')) => return false,
             (_, KeyCode::Esc) => self.back(),
-            (Mode::Browse, code) => self.browse(code, picture),
+            (Mode::Browse, code) => self.browse(code, view),
             (Mode::Details | Mode::Help, code) => self.scroll(code),
         }
         true
@@ -133,7 +133,7 @@ impl Look {
         (self.mode, self.scrolled) = (Mode::Browse, 0);
     }
 
-    fn browse(&mut self, code: KeyCode, picture: &Picture) {
+    fn browse(&mut self, code: KeyCode, view: &ClusterView) {
         match code {
             KeyCode::Tab => self.panel = self.panel.step(1),
             KeyCode::BackTab => self.panel = self.panel.step(Panel::ALL.len() - 1),
@@ -141,18 +141,18 @@ impl Look {
             KeyCode::Char('/') => self.mode = Mode::Find,
             KeyCode::Char('?') => self.mode = Mode::Help,
             KeyCode::Enter => self.mode = Mode::Details,
-            KeyCode::Up | KeyCode::Char('k') => self.select(picture, |index| index.saturating_sub(1)),
-            KeyCode::Down | KeyCode::Char('j') => self.select(picture, |index| index + 1),
-            KeyCode::PageUp => self.select(picture, |index| index.saturating_sub(PAGE)),
-            KeyCode::PageDown => self.select(picture, |index| index + PAGE),
-            KeyCode::Home => self.select(picture, |_| 0),
-            KeyCode::End => self.select(picture, |_| usize::MAX),
+            KeyCode::Up | KeyCode::Char('k') => self.select(view, |index| index.saturating_sub(1)),
+            KeyCode::Down | KeyCode::Char('j') => self.select(view, |index| index + 1),
+            KeyCode::PageUp => self.select(view, |index| index.saturating_sub(PAGE)),
+            KeyCode::PageDown => self.select(view, |index| index + PAGE),
+            KeyCode::Home => self.select(view, |_| 0),
+            KeyCode::End => self.select(view, |_| usize::MAX),
             _ => {}
         }
     }
 
-    fn select(&mut self, picture: &Picture, step: impl FnOnce(usize) -> usize) {
-        let items = items::all(picture, self.panel, &self.filter);
+    fn select(&mut self, view: &ClusterView, step: impl FnOnce(usize) -> usize) {
+        let items = items::all(view, self.panel, &self.filter);
         let index = step(self.position(self.panel, &items)).min(items.len().saturating_sub(1));
         let key = items.get(index).map(Item::key).unwrap_or_default();
         self.selected[self.panel as usize] = Selection { index, key };
