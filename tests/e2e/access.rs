@@ -83,11 +83,11 @@ impl Office {
     }
 
     async fn ok(&self, user: &str, line: &str) -> String {
-        self.says(user, line, 0, &[]).await
+        self.assert_output(user, line, 0, &[]).await
     }
 
     /// Checks the exit code and the messages, and returns the data.
-    async fn says(&self, user: &str, line: &str, code: i32, words: &[&str]) -> String {
+    async fn assert_output(&self, user: &str, line: &str, code: i32, words: &[&str]) -> String {
         let ended = self.run(user, line).await;
         assert_eq!(ended.code, code, "{line}");
         for word in words {
@@ -138,7 +138,9 @@ async fn person_has_what_its_hats_need_until_it_is_removed() {
 async fn add_and_wear(office: &Office) {
     office.make_hat("gated", &json!({"quorumGated": true, "quorumSize": 1})).await;
     let add = "hatrack person add bob --wear gated --wear reader -n farm --write-kubeconfig bob --ttl 2d";
-    office.says("admin", add, 0, &["ok: bob is added: people/bob may wear gated, reader in farm", "wrote `bob`"]).await;
+    office
+        .assert_output("admin", add, 0, &["ok: bob is added: people/bob may wear gated, reader in farm", "wrote `bob`"])
+        .await;
     assert_eq!(fs::metadata(office.file("bob")).unwrap().permissions().mode() & 0o777, 0o600);
     assert!(fs::read_to_string(office.file("bob")).unwrap().contains("certificate-authority-data"));
     let table = office.ok("admin", "hatrack person list").await;
@@ -153,25 +155,25 @@ async fn add_and_wear(office: &Office) {
     office.ok("admin", "hatrack person add cy --supervise reader -n farm --write-kubeconfig cy").await;
 
     office.until("bob", "hatrack wear gated --name bobs", 0).await;
-    office.says("bob", "hatrack why bobs", 1, &[]).await;
-    office.says("bob", "kubectl get pod web", 1, &["Forbidden"]).await;
+    office.assert_output("bob", "hatrack why bobs", 1, &[]).await;
+    office.assert_output("bob", "kubectl get pod web", 1, &["Forbidden"]).await;
     office.until("ada", "hatrack cosign bobs", 0).await;
     office.until("bob", "kubectl auth can-i get pods", 0).await;
     for line in ["hats", "nodes", "devices", "bindings", "plan", "graph", "wear reader -- /bin/true"] {
         office.ok("bob", &format!("hatrack {line}")).await;
     }
-    office.says("bob", "hatrack person list", 0, &["showing only their identities"]).await;
+    office.assert_output("bob", "hatrack person list", 0, &["showing only their identities"]).await;
     for denied in ["create serviceaccounts --subresource token", "create pods", "get secrets", "update hatbindings"] {
-        office.says("bob", &format!("kubectl auth can-i {denied}"), 1, &[]).await;
+        office.assert_output("bob", &format!("kubectl auth can-i {denied}"), 1, &[]).await;
     }
-    office.says("bob", "hatrack wear executor", 1, &["that takes the verb wear"]).await;
-    office.says("bob", "hatrack wear reader -n default", 2, &["cannot create"]).await;
-    office.says("bob", "hatrack person add eve --wear reader", 2, &["cannot list"]).await;
+    office.assert_output("bob", "hatrack wear executor", 1, &["that takes the verb wear"]).await;
+    office.assert_output("bob", "hatrack wear reader -n default", 2, &["cannot create"]).await;
+    office.assert_output("bob", "hatrack person add eve --wear reader", 2, &["cannot list"]).await;
 
     office.ok("ada", "hatrack wear reader --name adas").await;
     office.until("ada", "hatrack why adas", 0).await;
-    office.says("ada", "kubectl auth can-i get pods", 1, &[]).await;
-    office.says("ada", "hatrack release bobs", 1, &["that takes the verb supervise"]).await;
+    office.assert_output("ada", "kubectl auth can-i get pods", 1, &[]).await;
+    office.assert_output("ada", "hatrack release bobs", 1, &["that takes the verb supervise"]).await;
     office.until("cy", "hatrack verdict adas probation", 0).await;
     office.ok("cy", "hatrack release adas").await;
 }
@@ -179,15 +181,22 @@ async fn add_and_wear(office: &Office) {
 async fn repeat(office: &Office) {
     let before = fs::read(office.file("bob")).unwrap();
     office
-        .says("admin", "hatrack person add bob --write-kubeconfig bob", 0, &["bob is unchanged", "`bob` is kept"])
+        .assert_output(
+            "admin",
+            "hatrack person add bob --write-kubeconfig bob",
+            0,
+            &["bob is unchanged", "`bob` is kept"],
+        )
         .await;
-    office.says("admin", "hatrack person add eve --write-kubeconfig bob", 1, &["`bob` exists"]).await;
+    office.assert_output("admin", "hatrack person add eve --write-kubeconfig bob", 1, &["`bob` exists"]).await;
     assert_eq!((fs::read(office.file("bob")).unwrap(), office.listed("eve").await), (before, Value::Null));
     let expires = office.listed("bob").await["certificateExpires"].clone();
-    office.says("admin", "hatrack person add bob --write-kubeconfig second --ttl 1h", 0, &["wrote `second`"]).await;
+    office
+        .assert_output("admin", "hatrack person add bob --write-kubeconfig second --ttl 1h", 0, &["wrote `second`"])
+        .await;
     assert_eq!(office.listed("bob").await["certificateExpires"], expires, "the first certificate lasts longer");
 
-    office.says("admin", "hatrack person add ada --supervise gated -n default", 0, &["ada is changed"]).await;
+    office.assert_output("admin", "hatrack person add ada --supervise gated -n default", 0, &["ada is changed"]).await;
     let ada = office.listed("ada").await;
     let added =
         json!({"wear": ["reader"], "cosign": ["gated"], "supervise": ["gated"], "namespaces": ["default", "farm"]});
@@ -213,20 +222,22 @@ async fn remove(office: &Office) {
         "bob is removed; deleted its bindings default/elsewhere, farm/bobs",
         "RoleBinding default/extra (hatrack:edit)",
     ];
-    office.says("proxied", "hatrack person remove bob", 0, &said).await;
+    office.assert_output("proxied", "hatrack person remove bob", 0, &said).await;
     let first_write = proxy.requests().into_iter().find(|request| request.method != Method::GET).unwrap();
     assert!(first_write.path.contains("clusterrolebindings/hatrack"), "{first_write:?}");
     for kubeconfig in ["bob", "second"] {
         office.until(kubeconfig, "kubectl auth can-i get pods", 1).await;
-        office.says(kubeconfig, "hatrack hats", 2, &["cannot list"]).await;
+        office.assert_output(kubeconfig, "hatrack hats", 2, &["cannot list"]).await;
     }
     office.operator.signal(Signal::SIGCONT);
     office.until("admin", "kubectl get hatbinding bobs -n farm", 1).await;
     assert!(!office.roles().await.contains("bob"));
     assert_eq!(office.ok("admin", "hatrack person list -o name").await, "ada\ncy\n");
-    office.says("admin", "hatrack person remove bob", 1, &["there is no person `bob`", "default/extra"]).await;
+    office.assert_output("admin", "hatrack person remove bob", 1, &["there is no person `bob`", "default/extra"]).await;
 
-    office.says("admin", "hatrack person add bob", 1, &["an earlier certificate for `bob` is valid until"]).await;
+    office
+        .assert_output("admin", "hatrack person add bob", 1, &["an earlier certificate for `bob` is valid until"])
+        .await;
     office.ok("admin", "hatrack person add bob --same-person").await;
     office.ok("bob", "hatrack hats").await;
 }
@@ -252,7 +263,7 @@ async fn refuse(office: &Office) {
         ("eve --wear raeder --write-kubeconfig new", 1, "there is no hat `raeder`"),
         ("eve --write-kubeconfig missing/new", 2, "failed to create `missing/new`"),
     ] {
-        office.says("admin", &format!("hatrack person add {options}"), code, &[said]).await;
+        office.assert_output("admin", &format!("hatrack person add {options}"), code, &[said]).await;
     }
     assert_eq!((office.policy().await.spec, office.roles().await), (before, String::new()));
     assert!(!office.file("new").exists());
@@ -278,7 +289,7 @@ async fn complete(office: &Office) {
         "/configmaps/",
     ] {
         fail(Method::PATCH, path);
-        office.says("proxied", &add, 2, &["not now", "run the same command again"]).await;
+        office.assert_output("proxied", &add, 2, &["not now", "run the same command again"]).await;
         assert!(!office.file("eve").exists(), "{path}");
     }
     office.ok("proxied", &add).await;
@@ -287,7 +298,9 @@ async fn complete(office: &Office) {
 
     for (method, path) in [(Method::DELETE, "/hatbindings/"), (Method::PATCH, "/hatpolicies/")] {
         fail(method, path);
-        office.says("proxied", "hatrack person remove eve@example.org", 2, &["not now", "may still have access"]).await;
+        office
+            .assert_output("proxied", "hatrack person remove eve@example.org", 2, &["not now", "may still have access"])
+            .await;
         office.until("eve", "kubectl auth can-i get pods", 1).await;
     }
     office.ok("proxied", "hatrack person remove eve@example.org").await;
@@ -308,7 +321,12 @@ async fn print(office: &Office) {
         expected.identities.push(serde_json::from_value(identity).unwrap());
         assert_eq!(office.policy().await.spec, expected);
         office
-            .says("admin", &format!("hatrack person add {user} --write-kubeconfig {user}"), 0, &["is unchanged"])
+            .assert_output(
+                "admin",
+                &format!("hatrack person add {user} --write-kubeconfig {user}"),
+                0,
+                &["is unchanged"],
+            )
             .await;
         office.until(user, "hatrack wear reader", 0).await;
     }

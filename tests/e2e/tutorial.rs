@@ -23,7 +23,7 @@ const LOOKING: [&str; 6] =
 const TOO_EARLY: &str = "failed to find resource referenced by paramKind";
 
 /// One folder stands for the clone, the homes of all users and the machine.
-struct Desk {
+struct Terminal {
     folder: TempDir,
     /// By user, the lines that prepare its shell.
     profiles: BTreeMap<String, String>,
@@ -46,11 +46,11 @@ async fn tutorial_works_as_written() {
     manager.run(&["daemon-reload"]);
     let units = Path::new(&target).parent().unwrap();
 
-    let mut desk = Desk::new(&plane.kubeconfig_for(&plane.admin_identity().unwrap()).unwrap(), &manager, units);
-    let (here, root, bus) = (desk.folder.path().display(), machine.path().display(), manager.bus());
+    let mut terminal = Terminal::new(&plane.kubeconfig_for(&plane.admin_identity().unwrap()).unwrap(), &manager, units);
+    let (here, root, bus) = (terminal.folder.path().display(), machine.path().display(), manager.bus());
     // On a busy host, an operator with the default periods can lose the lead.
     let operator = "listen = \"127.0.0.1:0\"\n[leader]\ndeadline = \"5m\"\nduration = \"6m\"\n";
-    fs::write(desk.folder.path().join("operator.toml"), operator).unwrap();
+    fs::write(terminal.folder.path().join("operator.toml"), operator).unwrap();
     let agent = format!(
         "root = \"{root}\"\nstate-dir = \"{here}/state\"\nlisten = \"127.0.0.1:0\"\n[nvml]\nmode = \"off\"\n\
          [wear]\nfolder = \"{here}/hats\"\nbus = \"{bus}\"\n[enrollment]"
@@ -70,11 +70,11 @@ async fn tutorial_works_as_written() {
     let steps = steps(&page);
     assert!(steps.iter().any(|step| step.command.starts_with("hatrack release")), "{steps:#?}");
     for step in &steps {
-        desk.follow(step).await;
+        terminal.follow(step).await;
     }
 }
 
-impl Desk {
+impl Terminal {
     fn new(admin: &Path, manager: &Manager, units: &Path) -> Self {
         let folder = TempDir::new().unwrap();
         let bin = folder.path().join("bin");

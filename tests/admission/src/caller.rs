@@ -15,7 +15,7 @@ use kube::config::AuthInfo;
 use kube::{Client, Error};
 use serde_json::{Value, json};
 
-use crate::{Outcome, eventually};
+use crate::{Response, eventually};
 
 /// The namespace of bindings and service accounts.
 pub const NAMESPACE: &str = "default";
@@ -51,11 +51,11 @@ impl Caller {
     }
 
     /// Adds a row to `identities` of HatPolicy `default`, as an administrator.
-    pub async fn known_as(&self, identity: &Value) -> Outcome {
+    pub async fn known_as(&self, identity: &Value) -> Response {
         let policies: Api<HatPolicy> = Api::all(self.admin.clone());
         let policy =
             json!({"apiVersion": "society.zeta.io/v1alpha1", "kind": "HatPolicy", "spec": {"identities": [identity]}});
-        Outcome::of(policies.patch("default", &PatchParams::apply(&self.user), &Patch::Apply(policy)).await)
+        Response::of(policies.patch("default", &PatchParams::apply(&self.user), &Patch::Apply(policy)).await)
     }
 
     /// A service account of a name of its own.
@@ -202,42 +202,42 @@ impl Caller {
         .await;
     }
 
-    pub async fn create(&self, object: &Value) -> Outcome {
+    pub async fn create(&self, object: &Value) -> Response {
         let api = self.api(object);
-        Outcome::of(api.create(&PostParams::default(), &serde_json::from_value(object.clone()).unwrap()).await)
+        Response::of(api.create(&PostParams::default(), &serde_json::from_value(object.clone()).unwrap()).await)
     }
 
     /// Merges `change` into `object` where it is stored.
-    pub async fn merge(&self, object: &Value, change: Value) -> Outcome {
+    pub async fn merge(&self, object: &Value, change: Value) -> Response {
         let name = text(object, "/metadata/name");
-        Outcome::of(self.api(object).patch(name, &PatchParams::default(), &Patch::Merge(change)).await)
+        Response::of(self.api(object).patch(name, &PatchParams::default(), &Patch::Merge(change)).await)
     }
 
     /// Applies `fields` to `object` as a field manager of its own.
-    pub async fn apply(&self, object: &Value, fields: &Value) -> Outcome {
+    pub async fn apply(&self, object: &Value, fields: &Value) -> Response {
         let name = text(object, "/metadata/name");
         let mut applied = json!({"apiVersion": object["apiVersion"], "kind": object["kind"]});
         applied.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
-        Outcome::of(self.api(object).patch(name, &PatchParams::apply(&self.user), &Patch::Apply(applied)).await)
+        Response::of(self.api(object).patch(name, &PatchParams::apply(&self.user), &Patch::Apply(applied)).await)
     }
 
     /// Merges `status` into that of `object`.
-    pub async fn merge_status(&self, object: &Value, status: Value) -> Outcome {
+    pub async fn merge_status(&self, object: &Value, status: Value) -> Response {
         let name = text(object, "/metadata/name");
         let change = Patch::Merge(json!({"status": status}));
-        Outcome::of(self.api(object).patch_status(name, &PatchParams::default(), &change).await)
+        Response::of(self.api(object).patch_status(name, &PatchParams::default(), &change).await)
     }
 
     /// Adds a decision to the request for a certificate `object`.
-    pub async fn decide(&self, object: &Value, verdict: &str) -> Outcome {
+    pub async fn decide(&self, object: &Value, verdict: &str) -> Response {
         let condition = json!({"type": verdict, "status": "True", "reason": "Test", "message": ""});
         let change = Patch::Merge(json!({"status": {"conditions": [condition]}}));
         let name = text(object, "/metadata/name");
-        Outcome::of(self.api(object).patch_subresource("approval", name, &PatchParams::default(), &change).await)
+        Response::of(self.api(object).patch_subresource("approval", name, &PatchParams::default(), &change).await)
     }
 
-    pub async fn delete(&self, object: &Value) -> Outcome {
-        Outcome::of(self.api(object).delete(text(object, "/metadata/name"), &DeleteParams::default()).await)
+    pub async fn delete(&self, object: &Value) -> Response {
+        Response::of(self.api(object).delete(text(object, "/metadata/name"), &DeleteParams::default()).await)
     }
 }
 

@@ -112,25 +112,25 @@ impl Node {
     }
 
     /// Applies `fields` to the ClusterNode of this name as the node does.
-    pub async fn apply(&self, name: &str, fields: Value) -> Outcome {
-        Outcome::of(self.nodes().patch(name, &manager(), &Patch::Apply(manifest(name, &fields))).await)
+    pub async fn apply(&self, name: &str, fields: Value) -> Response {
+        Response::of(self.nodes().patch(name, &manager(), &Patch::Apply(manifest(name, &fields))).await)
     }
 
     /// Applies `fields` to the status of the ClusterNode of this name as the node does.
-    pub async fn apply_status(&self, name: &str, status: Value) -> Outcome {
+    pub async fn apply_status(&self, name: &str, status: Value) -> Response {
         let patch = Patch::Apply(manifest(name, &json!({"status": status})));
-        Outcome::of(self.nodes().patch_status(name, &manager(), &patch).await)
+        Response::of(self.nodes().patch_status(name, &manager(), &patch).await)
     }
 
     /// Merges `fields` into the ClusterNode as the node does.
-    pub async fn merge(&self, fields: Value) -> Outcome {
-        Outcome::of(self.nodes().patch(&self.name, &PatchParams::default(), &Patch::Merge(fields)).await)
+    pub async fn merge(&self, fields: Value) -> Response {
+        Response::of(self.nodes().patch(&self.name, &PatchParams::default(), &Patch::Merge(fields)).await)
     }
 
     /// Merges `fields` into the status of the ClusterNode as the node does.
-    pub async fn merge_status(&self, status: Value) -> Outcome {
+    pub async fn merge_status(&self, status: Value) -> Response {
         let patch = Patch::Merge(json!({"status": status}));
-        Outcome::of(self.nodes().patch_status(&self.name, &PatchParams::default(), &patch).await)
+        Response::of(self.nodes().patch_status(&self.name, &PatchParams::default(), &patch).await)
     }
 
     /// Writes what a person writes.
@@ -147,10 +147,10 @@ impl Node {
     }
 
     /// Applies a Lease in the node's name.
-    pub async fn apply_lease(&self, namespace: &str, name: &str, spec: Value) -> Outcome {
+    pub async fn apply_lease(&self, namespace: &str, name: &str, spec: Value) -> Response {
         let lease =
             json!({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": name}, "spec": spec});
-        Outcome::of(self.leases(namespace).patch(name, &manager(), &Patch::Apply(lease)).await)
+        Response::of(self.leases(namespace).patch(name, &manager(), &Patch::Apply(lease)).await)
     }
 
     /// Registers the node: the object and its Lease.
@@ -181,7 +181,7 @@ fn manifest(name: &str, fields: &Value) -> Value {
 
 /// What the API server said: the code and the message matter, a denial for another reason is no proof.
 #[derive(Debug)]
-pub enum Outcome {
+pub enum Response {
     /// The request was carried out.
     Allowed,
     /// It was refused.
@@ -192,7 +192,7 @@ pub enum Outcome {
     },
 }
 
-impl Outcome {
+impl Response {
     pub fn of<T>(result: kube::Result<T>) -> Self {
         match result {
             Ok(_) => Self::Allowed,

@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 use hatrack_ops::key::PrivateKey;
 use hatrack_ops::protocol::{Call, Progress, Query};
 use hatrack_ops::token::{Claims, Kind};
-use hatrack_repair_harness::{Desk, NatsServer, Shell, Site};
+use hatrack_repair_harness::{NatsServer, Shell, TestHost, Workstation};
 use hatrack_transport::socket;
 use serde_json::json;
 
@@ -20,19 +20,19 @@ const ROUNDS: usize = 20;
 const ORDERS: usize = 100;
 
 pub(crate) async fn measure(table: &mut Table) -> Result<()> {
-    let site = Site::new("control-1", [&program("HATRACK_CLI")?, &program("HATRACK_KEEPER")?]).await;
-    let (server, desk) = (NatsServer::start().await, Desk::of(&site).await);
-    site.configure(&format!("nats.url = '{}'", server.url()));
-    site.policy("auto-sign = [{ name = 'all', scopes = ['restart:*'], from = ['persona:*', 'asker:*'] }]");
-    let _programs = (site.start("apply").await, site.start("keep").await);
-    site.until("hatrack-keeper check contract").await;
-    site.ok("sed s/control-1/elsewhere/ ops.toml >elsewhere.toml").await;
-    desk.ok("ssh-add ../ada").await;
-    let pod = site.with("HATRACK_OPS_CONFIG", "elsewhere.toml");
+    let host = TestHost::new("control-1", [&program("HATRACK_CLI")?, &program("HATRACK_KEEPER")?]).await;
+    let (server, workstation) = (NatsServer::start().await, Workstation::of(&host).await);
+    host.configure(&format!("nats.url = '{}'", server.url()));
+    host.policy("auto-sign = [{ name = 'all', scopes = ['restart:*'], from = ['persona:*', 'asker:*'] }]");
+    let _programs = (host.start("apply").await, host.start("keep").await);
+    host.until("hatrack-keeper check contract").await;
+    host.ok("sed s/control-1/elsewhere/ ops.toml >elsewhere.toml").await;
+    workstation.ok("ssh-add ../ada").await;
+    let pod = host.with("HATRACK_OPS_CONFIG", "elsewhere.toml");
     let ways: [(&str, &Shell, &str); 4] = [
-        ("systemctl", &site, "systemctl restart hatrack-op-restart@bare.service"),
-        ("socket, through the keeper", &site, "otto op ask restart:a --why x"),
-        ("ssh, with ssh-agent", &desk, "hatrack op ask restart:a --why x --on control-1"),
+        ("systemctl", &host, "systemctl restart hatrack-op-restart@bare.service"),
+        ("socket, through the keeper", &host, "otto op ask restart:a --why x"),
+        ("ssh, with ssh-agent", &workstation, "hatrack op ask restart:a --why x --on control-1"),
         ("NATS, through the keeper", &pod, "hatrack op ask restart:a --why x --on control-1 --key pod"),
     ];
     let mut times = ways.map(|_| Vec::new());
@@ -40,7 +40,7 @@ pub(crate) async fn measure(table: &mut Table) -> Result<()> {
         for ((_, shell, command), times) in ways.iter().zip(&mut times) {
             let asked = UNIX_EPOCH.elapsed()?;
             shell.ok(command).await;
-            let started = site.read("starts").split_whitespace().last().context("nothing has started")?.parse()?;
+            let started = host.read("starts").split_whitespace().last().context("nothing has started")?.parse()?;
             times.push(Duration::from_secs_f64(started).saturating_sub(asked));
         }
     }
@@ -49,12 +49,12 @@ pub(crate) async fn measure(table: &mut Table) -> Result<()> {
         let baseline = format!("{:.1} times systemctl ({:.0} ms)", median / medians[0], medians[0]);
         table.beside(&format!("op ask to the unit's start: {way}"), format!("{median:.0} ms"), baseline);
     }
-    throughput(table, &site).await
+    throughput(table, &host).await
 }
 
-async fn throughput(table: &mut Table, site: &Site) -> Result<()> {
-    let (person, keeper): (PrivateKey, PrivateKey) = (site.read("ada").parse()?, site.read("keeper").parse()?);
-    let call = async |call| socket::call(&site.path("order"), &call).await;
+async fn throughput(table: &mut Table, host: &TestHost) -> Result<()> {
+    let (person, keeper): (PrivateKey, PrivateKey) = (host.read("ada").parse()?, host.read("keeper").parse()?);
+    let call = async |call| socket::call(&host.path("order"), &call).await;
     let claims = |id: String, state: &str| {
         let now = jiff::Timestamp::now().as_second();
         serde_json::from_value::<Claims>(
@@ -84,7 +84,7 @@ async fn throughput(table: &mut Table, site: &Site) -> Result<()> {
     }
     let decisions = per_second(ORDERS, began.elapsed());
 
-    let (journal, mut file, began) = (site.read("journal.jsonl"), File::create(site.path("bare"))?, Instant::now());
+    let (journal, mut file, began) = (host.read("journal.jsonl"), File::create(host.path("bare"))?, Instant::now());
     for line in journal.lines().rev().take(2 * ORDERS) {
         file.write_all(line.as_bytes())?;
         file.sync_data()?;

@@ -3,26 +3,26 @@
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
-use hatrack_fake_fleet::{Desk, Rack};
+use hatrack_fake_fleet::{Deployer, Rack};
 
 use crate::process::program;
 use crate::table::Table;
 
 /// Each worker is drained, takes five seconds to reboot, and settles for one.
 pub(crate) async fn measure(table: &mut Table) -> Result<()> {
-    let mut rack = Rack::start(Desk::new(program("HATRACK_FLEET")?), &program("HATRACK_OPERATOR")?).await;
+    let mut rack = Rack::start(Deployer::new(program("HATRACK_FLEET")?), &program("HATRACK_OPERATOR")?).await;
     let names: Vec<_> = (1..=8).map(|number| format!("gpu-{number}")).collect();
     for name in &names {
         rack.add(&program("HATRACK_AGENT")?, name, "gpu-worker").await;
-        rack.desk.write(&format!("{name}/on-begin"), "sleep 5");
+        rack.deployer.write(&format!("{name}/on-begin"), "sleep 5");
     }
     let seconds = async |max_unavailable: &str| {
         for name in &names {
-            rack.desk.set_system(name, max_unavailable, max_unavailable);
+            rack.deployer.set_system(name, max_unavailable, max_unavailable);
         }
         let start = Instant::now();
         let output = rack
-            .desk
+            .deployer
             .command(&format!("update --yes --settle 1s --max-unavailable {max_unavailable}"))
             .output()
             .await?;

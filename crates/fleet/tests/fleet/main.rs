@@ -10,10 +10,10 @@ mod released;
 mod scripts;
 mod update;
 
-use hatrack_fake_fleet::{Desk, Lan};
+use hatrack_fake_fleet::{Deployer, Lan};
 
-fn desk() -> Desk {
-    Desk::new(env!("CARGO_BIN_EXE_hatrack-fleet"))
+fn deployer() -> Deployer {
+    Deployer::new(env!("CARGO_BIN_EXE_hatrack-fleet"))
 }
 
 /// Without root, the test is skipped.

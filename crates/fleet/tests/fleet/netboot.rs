@@ -1,6 +1,6 @@
 //! Netboot with the real dnsmasq. The test speaks for the machines, and a stand-in for `install` records its calls.
 
-use hatrack_fake_fleet::{Desk, Lan, Run};
+use hatrack_fake_fleet::{Deployer, Lan, Run};
 use hatrack_fixtures::machine;
 use hatrack_testbed::program;
 use serde_json::{Value, json};
@@ -16,7 +16,7 @@ echo "[5/6] Erasing the disks and installing"
 
 /// Machine N is at 10.99.0.3N. The flake has it as `host-N`, and the first is the founder.
 struct Room {
-    desk: Desk,
+    deployer: Deployer,
     lan: Lan,
 }
 
@@ -26,29 +26,29 @@ fn mac(number: u8) -> String {
 
 impl Room {
     async fn with_hosts(hosts: u8) -> Option<Self> {
-        let (lan, desk) = (crate::lan().await?, crate::desk());
+        let (lan, deployer) = (crate::lan().await?, crate::deployer());
         for file in
             ["installer/ipxe.efi", "installer/kernel", "installer/initrd", "installer/cmdline", ".ssh/known_hosts"]
         {
-            desk.write(file, "");
+            deployer.write(file, "");
         }
-        desk.stand_in("hatrack-install", INSTALL);
-        desk.stand_in("ssh", "echo https://127.0.0.1:6443");
+        deployer.stand_in("hatrack-install", INSTALL);
+        deployer.stand_in("ssh", "echo https://127.0.0.1:6443");
         for n in 1..=hosts {
             let facts = json!({"founds": n == 1, "address": null, "disks": [DISK], "hardwareId": format!("ID-{n}"), "macAddresses": [mac(n)]});
-            desk.declare(&format!("host-{n}"), &facts);
+            deployer.declare(&format!("host-{n}"), &facts);
         }
-        Some(Self { desk, lan })
+        Some(Self { deployer, lan })
     }
 
     async fn netboot(&self, words: &str) -> Run {
-        let mut run = self.desk.fleet_on(&self.lan, &format!("netboot --interface br0 {words}"));
+        let mut run = self.deployer.fleet_on(&self.lan, &format!("netboot --interface br0 {words}"));
         run.says("Enter").await;
         run
     }
 
     async fn ask(&self, program: &str, words: &[&str]) -> String {
-        String::from_utf8(self.desk.here(self.lan.on_cable(program)).args(words).output().await.unwrap().stdout)
+        String::from_utf8(self.deployer.here(self.lan.on_cable(program)).args(words).output().await.unwrap().stdout)
             .unwrap()
     }
 
@@ -69,7 +69,7 @@ impl Room {
             "look": format!("memory=8100000\ndisk={DISK} 960197124096 sda1 ntfs Windows\n"),
         });
         change(&mut report);
-        self.desk.write("report", report.to_string());
+        self.deployer.write("report", report.to_string());
         self.ask(
             "curl",
             &["--interface", &format!("10.99.0.3{number}"), "--data-binary", "@report", "10.99.0.2:8469/report"],
@@ -88,7 +88,7 @@ impl Room {
     }
 
     async fn listens(&self) -> bool {
-        !self.lan.on_desk("ss").arg("-Hltu").output().await.unwrap().stdout.is_empty()
+        !self.lan.on_deployer("ss").arg("-Hltu").output().await.unwrap().stdout.is_empty()
     }
 }
 
@@ -137,17 +137,17 @@ async fn a_batch_is_installed_only_after_the_typed_answer_and_the_founder_first(
         &format!("host-1 at 10.99.0.31: Box\\u{{1b}}[2J, 8 GiB of memory\n  erases {DISK}, 960 GB: sda1 ntfs Windows"),
     )
     .await;
-    assert_eq!(room.desk.read("calls"), "");
+    assert_eq!(room.deployer.read("calls"), "");
 
     let mut run = room.two_wait().await;
     run.types("erase 2").await;
     run.ends(0, "Installed 2 of 2 machines.").await;
     let calls = "host-1 root@10.99.0.31 --flake . --yes-erase host-1 --wait 1 | 10.99.0.31 ssh-ed25519 AAA1 | \n\
                  host-2 root@10.99.0.32 --flake . --yes-erase host-2 --wait 1 | 10.99.0.32 ssh-ed25519 AAA2 | https://10.99.0.31:6443\n";
-    assert_eq!(room.desk.read("calls"), calls);
-    assert!(room.desk.read(".ssh/known_hosts").ends_with("\n10.99.0.32 ssh-ed25519 AAA2\n"));
+    assert_eq!(room.deployer.read("calls"), calls);
+    assert!(room.deployer.read(".ssh/known_hosts").ends_with("\n10.99.0.32 ssh-ed25519 AAA2\n"));
     assert_eq!(
-        room.desk.read("confirmed-host-2"),
+        room.deployer.read("confirmed-host-2"),
         format!("memory=8100000\ndisk={DISK} 960197124096 sda1 ntfs Windows\n")
     );
 }
@@ -157,7 +157,7 @@ async fn a_founder_with_a_static_address_is_reached_there() {
     let Some(room) = Room::with_hosts(2).await else { return };
     let facts =
         json!({"founds": true, "address": "10.99.0.7", "isStatic": true, "disks": [DISK], "macAddresses": [mac(1)]});
-    room.desk.declare("host-1", &facts);
+    room.deployer.declare("host-1", &facts);
     let mut run = room.netboot("host-1 host-2").await;
     for number in [1, 2] {
         room.report(number, |_| {}).await;
@@ -166,7 +166,7 @@ async fn a_founder_with_a_static_address_is_reached_there() {
     run.says("Type \"erase 2\"").await;
     run.types("erase 2").await;
     run.ends(0, "ssh root@10.99.0.7 cat").await;
-    let calls = room.desk.read("calls");
+    let calls = room.deployer.read("calls");
     assert!(calls.contains("| 10.99.0.31,10.99.0.7 ssh-ed25519 AAA1 |"), "{calls}");
     assert!(calls.ends_with("| https://10.99.0.7:6443\n"), "{calls}");
 }
@@ -174,7 +174,7 @@ async fn a_founder_with_a_static_address_is_reached_there() {
 #[tokio::test]
 async fn founder_that_waits_for_a_restore_is_not_asked_for_its_kubeconfig() {
     let Some(room) = Room::with_hosts(2).await else { return };
-    room.desk.stand_in("ssh", "exit 1");
+    room.deployer.stand_in("ssh", "exit 1");
     let mut run = room.netboot("host-1 host-2 -- --for-restore").await;
     for number in [1, 2] {
         room.report(number, |_| {}).await;
@@ -191,31 +191,31 @@ async fn a_disk_whose_id_another_one_has_is_refused_before_the_question() {
     let run = room.netboot("host-1").await;
     room.report(1, |it| it["look"] = json!(format!("disk={DISK} 1 ext4\ntwin={DISK} /dev/sdb\n"))).await;
     run.ends(2, &format!("{DISK} is also the id of /dev/sdb")).await;
-    assert_eq!(room.desk.read("calls"), "");
+    assert_eq!(room.deployer.read("calls"), "");
 }
 
 #[tokio::test]
 async fn after_a_failure_or_a_kill_no_other_machine_is_erased() {
     let Some(room) = Room::with_hosts(2).await else { return };
-    room.desk.write("fails", "");
+    room.deployer.write("fails", "");
     let mut run = room.two_wait().await;
     run.types("erase 2").await;
     run.says("host-1  host-1 was not installed; look at it (log: ").await;
     run.ends(1, "host-2  not begun, because another has failed\nTo try again").await;
 
-    room.desk.shell("rm fails; mkfifo gate finish").await;
+    room.deployer.shell("rm fails; mkfifo gate finish").await;
     let mut run = room.two_wait().await;
     run.types("erase 2").await;
     run.says("host-1: [5/6] Erasing").await;
     run.kill().await;
-    assert_eq!(room.desk.shell("echo >gate; timeout 60 cat finish").await, "finished\n");
-    assert!(!room.desk.read("calls").contains("host-2"));
+    assert_eq!(room.deployer.shell("echo >gate; timeout 60 cat finish").await, "finished\n");
+    assert!(!room.deployer.read("calls").contains("host-2"));
 }
 
 #[tokio::test]
 async fn a_machine_that_may_be_another_one_is_left_out() {
     let Some(room) = Room::with_hosts(8).await else { return };
-    room.desk.declare("host-5", &json!({"macAddresses": [mac(5)]}));
+    room.deployer.declare("host-5", &json!({"macAddresses": [mac(5)]}));
     let mut run = room.netboot("host-1 host-2 host-3 host-4 host-5 host-6 host-7").await;
     room.report(2, |it| it["discovery"]["hardwareID"] = json!("id-0")).await;
     room.report(3, |it| it["look"] = json!(format!("disk={DISK} 1 ext4\nbusy={DISK} /home\n"))).await;
@@ -235,13 +235,13 @@ async fn a_machine_that_may_be_another_one_is_left_out() {
          host-7 is left out: it has not reported\n"
     );
     run.ends(1, &refusals).await;
-    assert_eq!(room.desk.read("calls").lines().count(), 1);
+    assert_eq!(room.deployer.read("calls").lines().count(), 1);
     room.netboot("host-1 host-2").await.ends(2, "the founder host-1 cannot be installed").await;
 }
 
 #[tokio::test]
 async fn hosts_that_cannot_be_installed_are_refused_before_any_server_starts() {
-    let desk = crate::desk();
+    let deployer = crate::deployer();
     for (facts, words) in [
         (json!({}), "without a cluster, the founder must be among the hosts"),
         (json!({"founds": true, "macAddresses": []}), "gpu-1 has no MAC address"),
@@ -249,10 +249,10 @@ async fn hosts_that_cannot_be_installed_are_refused_before_any_server_starts() {
         (json!({"founds": true, "system": "aarch64-linux"}), "gpu-1 is not x86_64"),
         (json!({"founds": true}), "gpu-1 cannot be switched"),
     ] {
-        desk.declare("gpu-1", &facts);
-        desk.fleet("netboot --interface lo --dry-run --power gpu-1").ends(2, words).await;
+        deployer.declare("gpu-1", &facts);
+        deployer.fleet("netboot --interface lo --dry-run --power gpu-1").ends(2, words).await;
     }
-    desk.fleet("netboot --interface none0 gpu-1").ends(2, "there is no interface none0").await;
+    deployer.fleet("netboot --interface none0 gpu-1").ends(2, "there is no interface none0").await;
 }
 
 /// `tests/nix/described.nix` evaluates the same files.
@@ -265,7 +265,7 @@ async fn new_machines_become_hosts_by_their_devices() {
     for (number, name) in (2..).zip(["server-8gpu", "vm-tesla-p40", "phones-20", "vm-empty"]) {
         let tree = machine(name).unwrap();
         let seen = room
-            .desk
+            .deployer
             .shell(&format!("'{}' discover -o json --root '{}'", hatrack.display(), tree.path().display()))
             .await;
         assert_eq!(room.report(number, |it| it["discovery"] = serde_json::from_str(&seen).unwrap()).await, "");
@@ -282,8 +282,8 @@ async fn new_machines_become_hosts_by_their_devices() {
     }
     run.types("a\na\nq").await;
     run.ends(0, "nix run .#netboot -- --interface br0 gpu-1 gpu-2 phones-1 attic\n").await;
-    let expected = Desk::source("tests/nix/described");
+    let expected = Deployer::source("tests/nix/described");
     let compare = if std::env::var_os("HATRACK_RECORD").is_some() { "cp -rT" } else { "diff -ru >&2" };
-    room.desk.shell(&format!("{compare} hosts '{}'", expected.display())).await;
-    assert_eq!(room.desk.read("calls"), "");
+    room.deployer.shell(&format!("{compare} hosts '{}'", expected.display())).await;
+    assert_eq!(room.deployer.read("calls"), "");
 }

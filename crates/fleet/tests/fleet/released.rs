@@ -1,6 +1,6 @@
 //! The command line of the releases, and the trials that they began. `tests/nix/described.nix` reads their `machine.json`.
 
-use hatrack_fake_fleet::Desk;
+use hatrack_fake_fleet::Deployer;
 use hatrack_fixtures::released::{self, Release, must_have};
 
 use crate::scripts::{install, moved};
@@ -21,22 +21,22 @@ fn spelling_that_the_program_refuses_is_no_alias() {
 
 #[tokio::test]
 async fn at_once_is_the_same_flag_as_max_unavailable() {
-    let desk = crate::desk();
-    desk.fleet("update --at-once 0").ends(2, "invalid value '0' for '--max-unavailable <NUMBER>'").await;
+    let deployer = crate::deployer();
+    deployer.fleet("update --at-once 0").ends(2, "invalid value '0' for '--max-unavailable <NUMBER>'").await;
 }
 
 /// A machine in a folder that has rebooted into `system` during the trial of a release. It has today's `hatrack-trial`, with all paths moved
 /// into that folder. Stand-ins record the calls of the programs that would change a machine.
-async fn rebooted(release: Release, system: &str) -> Desk {
-    let desk = crate::desk();
-    install(&desk, "hatrack-trial", "modules/fleet/trial.sh");
-    desk.write("var/lib/hatrack-trial/trial", moved(&desk, &release.text("trial")));
+async fn rebooted(release: Release, system: &str) -> Deployer {
+    let deployer = crate::deployer();
+    install(&deployer, "hatrack-trial", "modules/fleet/trial.sh");
+    deployer.write("var/lib/hatrack-trial/trial", moved(&deployer, &release.text("trial")));
     for program in ["systemctl", "systemd-run", "bootctl", "sleep", "switch-to-configuration"] {
-        desk.stand_in(program, r#"echo "${0##*/} $*" >>calls"#);
+        deployer.stand_in(program, r#"echo "${0##*/} $*" >>calls"#);
     }
-    desk.stand_in("nix-env", r#"ln -sfn "$4" "$2""#);
-    desk.stand_in("sync", "");
-    desk.shell(&format!(
+    deployer.stand_in("nix-env", r#"ln -sfn "$4" "$2""#);
+    deployer.stand_in("sync", "");
+    deployer.shell(&format!(
         "mkdir -p run nix/store/{{first,second}} nix/var/nix/profiles/system-profiles
          for system in nix/store/*; do ln -s ~/bin $system; done
          ln -s ~/nix/store/{system} run/current-system
@@ -44,37 +44,38 @@ async fn rebooted(release: Release, system: &str) -> Desk {
          ln -s ~/nix/store/first system; ln -s ~/nix/store/second system-profiles/trial-1-link; ln -s trial-1-link system-profiles/trial"
     ))
     .await;
-    desk
+    deployer
 }
 
 /// The boot default, and the files of the trial that are left.
-async fn state(desk: &Desk) -> String {
-    desk.shell("cd nix/var/nix/profiles; basename $(readlink system); ls system-profiles; ls ~/var/lib/hatrack-trial")
+async fn state(deployer: &Deployer) -> String {
+    deployer
+        .shell("cd nix/var/nix/profiles; basename $(readlink system); ls system-profiles; ls ~/var/lib/hatrack-trial")
         .await
 }
 
 #[tokio::test]
 async fn trial_of_a_release_is_kept() {
     for release in released::with("trial") {
-        let desk = rebooted(release, "second").await;
-        desk.shell("hatrack-trial locked keep ~/nix/store/second").await;
-        assert_eq!(state(&desk).await, "second\n");
-        assert!(desk.read("calls").starts_with("switch-to-configuration boot\n"));
+        let deployer = rebooted(release, "second").await;
+        deployer.shell("hatrack-trial locked keep ~/nix/store/second").await;
+        assert_eq!(state(&deployer).await, "second\n");
+        assert!(deployer.read("calls").starts_with("switch-to-configuration boot\n"));
     }
 }
 
 #[tokio::test]
 async fn trial_of_a_release_expires_and_is_taken_back() {
     for release in released::with("trial") {
-        let desk = rebooted(release, "second").await;
-        desk.shell("hatrack-trial resume").await;
+        let deployer = rebooted(release, "second").await;
+        deployer.shell("hatrack-trial resume").await;
         let seconds = release.text("trial").split(' ').nth(5).unwrap().to_owned();
         assert!(
-            desk.read("calls").starts_with(&format!("sleep {seconds}\nsystemctl reboot")),
+            deployer.read("calls").starts_with(&format!("sleep {seconds}\nsystemctl reboot")),
             "{}",
-            desk.read("calls")
+            deployer.read("calls")
         );
-        desk.shell("ln -sfn ~/nix/store/first run/current-system; hatrack-trial resume").await;
-        assert_eq!(state(&desk).await, "first\n");
+        deployer.shell("ln -sfn ~/nix/store/first run/current-system; hatrack-trial resume").await;
+        assert_eq!(state(&deployer).await, "first\n");
     }
 }

@@ -19,8 +19,8 @@ async fn a_name_that_fits_no_certificate_is_refused() {
     let as_admin = Node { client: node.admin.clone(), ..node };
     let long = format!("{}-{}", unique("n"), "x".repeat(60))[..52].to_owned();
     for name in [long.as_str(), &format!("{}.b", unique("a"))] {
-        let outcome = as_admin.apply(name, json!({"spec": {"class": "worker"}})).await;
-        outcome.is_refused(422, "the name must be a DNS label of at most 51 characters");
+        let response = as_admin.apply(name, json!({"spec": {"class": "worker"}})).await;
+        response.is_refused(422, "the name must be a DNS label of at most 51 characters");
     }
     as_admin.apply(&long[..51], json!({"spec": {"class": "worker"}})).await.is_allowed();
 }

@@ -63,7 +63,7 @@ async fn check<K: CustomResourceExt>(sender: &Caller, namespace: Option<&str>, c
         let mut object = json!({"apiVersion": resource.api_version, "kind": resource.kind, "metadata": {"name": name}});
         object["spec"] = fill(&case.created["spec"], &name, sender);
         let created = api.create(&PostParams::default(), &serde_json::from_value(object).unwrap()).await;
-        let outcome = match (&case.changed, created) {
+        let response = match (&case.changed, created) {
             (Some(change), Ok(_)) => {
                 let change = Patch::Merge(json!({"spec": fill(change, &name, sender)}));
                 api.patch(&name, &PatchParams::default(), &change).await
@@ -71,7 +71,7 @@ async fn check<K: CustomResourceExt>(sender: &Caller, namespace: Option<&str>, c
             (Some(_), Err(error)) => panic!("{}: not even created: {error}", case.name),
             (None, created) => created,
         };
-        match (outcome, case.refused) {
+        match (response, case.refused) {
             (Ok(_), None) => {}
             (Err(kube::Error::Api(status)), Some(message)) => {
                 assert!(status.message.contains(message), "{}: refused, but with: {}", case.name, status.message);

@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use hatrack_admission_tests::{Node, Outcome, installed};
+use hatrack_admission_tests::{Node, Response, installed};
 use hatrack_api::SYSTEM_NAMESPACE;
 use hatrack_testbed::unique;
 use kube::api::{DeleteParams, ListParams, PostParams};
@@ -21,13 +21,13 @@ async fn a_node_with_its_access_does_all_that_an_agent_does() {
     node.apply_status(&node.name, json!({"summary": {"gpus": "0/0"}, "conditions": [condition], "devices": []}))
         .await
         .is_allowed();
-    Outcome::of(node.nodes().get(&node.name).await).is_allowed();
+    Response::of(node.nodes().get(&node.name).await).is_allowed();
     let own = ListParams::default().fields(&format!("metadata.name={}", node.name));
-    Outcome::of(node.nodes().list(&own).await).is_allowed();
+    Response::of(node.nodes().list(&own).await).is_allowed();
     node.apply_lease(SYSTEM_NAMESPACE, &node.name, json!({"leaseDurationSeconds": 40})).await.is_allowed();
     let leases = node.leases(SYSTEM_NAMESPACE);
     let lease = leases.get(&node.name).await.unwrap();
-    Outcome::of(leases.replace(&node.name, &PostParams::default(), &lease).await).is_allowed();
+    Response::of(leases.replace(&node.name, &PostParams::default(), &lease).await).is_allowed();
 }
 
 #[tokio::test]
@@ -39,10 +39,10 @@ async fn a_node_with_its_access_reaches_nothing_else() {
     node.apply(&other.name, json!({"spec": {"class": "worker"}})).await.is_forbidden(&cannot("patch", "clusternodes"));
     node.apply_status(&other.name, json!({})).await.is_forbidden(&cannot("patch", "clusternodes/status"));
     node.apply_lease(SYSTEM_NAMESPACE, &other.name, json!({})).await.is_forbidden(&cannot("patch", "leases"));
-    Outcome::of(node.nodes().get(&other.name).await).is_forbidden(&cannot("get", "clusternodes"));
-    Outcome::of(node.nodes().list(&ListParams::default()).await).is_forbidden(&cannot("list", "clusternodes"));
+    Response::of(node.nodes().get(&other.name).await).is_forbidden(&cannot("get", "clusternodes"));
+    Response::of(node.nodes().list(&ListParams::default()).await).is_forbidden(&cannot("list", "clusternodes"));
     let delete = node.nodes().delete(&node.name, &DeleteParams::default()).await;
-    Outcome::of(delete).is_forbidden(&cannot("delete", "clusternodes"));
+    Response::of(delete).is_forbidden(&cannot("delete", "clusternodes"));
 }
 
 #[tokio::test]
@@ -59,7 +59,7 @@ async fn a_node_writes_no_object_of_another() {
     let generated =
         serde_json::from_value(json!({"metadata": {"generateName": node.name}, "spec": {"class": "worker"}})).unwrap();
     let created = node.nodes().create(&PostParams::default(), &generated).await;
-    Outcome::of(created).is_forbidden(&format!("the node {} may not write the ClusterNode {}", node.name, node.name));
+    Response::of(created).is_forbidden(&format!("the node {} may not write the ClusterNode {}", node.name, node.name));
     node.apply_lease(SYSTEM_NAMESPACE, &other.name, json!({}))
         .await
         .is_forbidden(&format!("the node {} may not write the Lease {}", node.name, other.name));
@@ -70,12 +70,12 @@ async fn a_node_deletes_nothing() {
     let node = Node::with_wide_access(&installed().await).await;
     node.register().await;
     let delete = node.nodes().delete(&node.name, &DeleteParams::default()).await;
-    Outcome::of(delete).is_forbidden("a node may not delete a ClusterNode");
+    Response::of(delete).is_forbidden("a node may not delete a ClusterNode");
     let own = ListParams::default().fields(&format!("metadata.name={}", node.name));
     let deleted = node.nodes().delete_collection(&DeleteParams::default(), &own).await;
-    Outcome::of(deleted).is_forbidden("a node may not delete a ClusterNode");
+    Response::of(deleted).is_forbidden("a node may not delete a ClusterNode");
     let lease = node.leases(SYSTEM_NAMESPACE).delete(&node.name, &DeleteParams::default()).await;
-    Outcome::of(lease).is_forbidden("a node may not delete a Lease");
+    Response::of(lease).is_forbidden("a node may not delete a Lease");
 }
 
 #[tokio::test]

@@ -5,7 +5,7 @@
 use std::path::{Path, PathBuf};
 
 use hatrack_admission_tests::caller::{Caller, binding};
-use hatrack_admission_tests::{Outcome, eventually};
+use hatrack_admission_tests::{Response, eventually};
 use hatrack_api::{HatBinding, SYSTEM_NAMESPACE};
 use hatrack_testbed::{ControlPlane, Options, PrivateControlPlane};
 use k8s_openapi::api::core::v1::Namespace;
@@ -25,10 +25,10 @@ pub async fn plane_with(paths: &[&str]) -> PrivateControlPlane {
 }
 
 /// What the API server says to a binding that an administrator would make.
-async fn asked(plane: &ControlPlane) -> Outcome {
+async fn asked(plane: &ControlPlane) -> Response {
     let bindings: Api<HatBinding> = Api::default_namespaced(plane.admin().await.unwrap());
     let binding = serde_json::from_value(binding("observer", "spiffe://cluster.local/people/ann")).unwrap();
-    Outcome::of(bindings.create(&PostParams::default(), &binding).await)
+    Response::of(bindings.create(&PostParams::default(), &binding).await)
 }
 
 #[tokio::test]
@@ -39,12 +39,13 @@ async fn a_missing_parameter_or_its_kind_admits_nothing() {
     plane.install(&manifests("crds")).await.unwrap();
     let without_its_object = "no params found for policy binding with `Deny` parameterNotFoundAction";
     eventually("the kind of the parameter is known", async || {
-        let Outcome::Refused { message, .. } = asked(&plane).await else { panic!("admitted without its parameter") };
+        let Response::Refused { message, .. } = asked(&plane).await else { panic!("admitted without its parameter") };
         message.contains(without_its_object).then_some(())
     })
     .await;
     plane.install(&manifests("hats/policy.yaml")).await.unwrap();
-    eventually("the binding is admitted", async || matches!(asked(&plane).await, Outcome::Allowed).then_some(())).await;
+    eventually("the binding is admitted", async || matches!(asked(&plane).await, Response::Allowed).then_some(()))
+        .await;
 }
 
 #[tokio::test]

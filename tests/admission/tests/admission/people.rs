@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use hatrack_admission_tests::caller::Caller;
-use hatrack_admission_tests::{Outcome, eventually, installed};
+use hatrack_admission_tests::{Response, eventually, installed};
 use hatrack_api::access::{self, FOR_PEOPLE};
 use hatrack_testbed::{ControlPlane, unique};
 use serde_json::{Value, json};
@@ -39,7 +39,7 @@ fn policy() -> Value {
 async fn bound_soon(operator: &Caller, user: &str) -> Value {
     let binding = for_people("Role", &[subject("User", user)]);
     eventually("the fence knows the person", async || {
-        matches!(operator.create(&binding).await, Outcome::Allowed).then_some(())
+        matches!(operator.create(&binding).await, Response::Allowed).then_some(())
     })
     .await;
     binding
@@ -82,8 +82,8 @@ async fn operator_binds_only_people_with_authority_and_no_group() {
     let operator = Caller::operator(&plane).await;
     eventually("the fence refuses the person", async || {
         match operator.create(&for_people("Role", std::slice::from_ref(&listed))).await {
-            Outcome::Allowed => None,
-            refused @ Outcome::Refused { .. } => Some(refused),
+            Response::Allowed => None,
+            refused @ Response::Refused { .. } => Some(refused),
         }
     })
     .await
@@ -150,8 +150,8 @@ async fn missing_policy_stops_only_new_grants_to_people() {
     administrator.delete(&policy()).await.is_allowed();
     let refused = eventually("people are refused", async || {
         match operator.create(&for_people("Role", &[subject("User", "ann")])).await {
-            Outcome::Allowed => None,
-            refused @ Outcome::Refused { .. } => Some(refused),
+            Response::Allowed => None,
+            refused @ Response::Refused { .. } => Some(refused),
         }
     });
     refused.await.is_refused(422, "no params found");

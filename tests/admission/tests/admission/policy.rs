@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use hatrack_admission_tests::caller::Caller;
-use hatrack_admission_tests::{Outcome, installed};
+use hatrack_admission_tests::{Response, installed};
 use hatrack_api::HatPolicy;
 use hatrack_testbed::unique;
 use kube::api::{Api, DeleteParams, ListParams, PostParams};
@@ -22,9 +22,9 @@ async fn it_cannot_be_deleted() {
         caller.delete(&policy("default")).await.is_forbidden(KEPT);
     }
     let policies: Api<HatPolicy> = Api::all(plane.admin().await.unwrap());
-    Outcome::of(policies.delete("default", &DeleteParams::default()).await).is_forbidden(KEPT);
+    Response::of(policies.delete("default", &DeleteParams::default()).await).is_forbidden(KEPT);
     let all = policies.delete_collection(&DeleteParams::default(), &ListParams::default()).await;
-    Outcome::of(all).is_forbidden(KEPT);
+    Response::of(all).is_forbidden(KEPT);
 }
 
 #[tokio::test]
@@ -60,5 +60,5 @@ async fn a_dry_run_of_an_empty_one_is_the_defaults() {
     let dry_run = PostParams { dry_run: true, ..PostParams::default() };
     let mut empty = stored.clone();
     empty.spec = hatrack_api::HatPolicySpec::default();
-    Outcome::of(policies.replace("default", &dry_run, &empty).await).is_allowed();
+    Response::of(policies.replace("default", &dry_run, &empty).await).is_allowed();
 }

@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use hatrack_admission_tests::caller::{Caller, binding};
-use hatrack_admission_tests::{Outcome, eventually, installed};
+use hatrack_admission_tests::{Response, eventually, installed};
 use hatrack_api::{HatSwap, SYSTEM_NAMESPACE};
 use hatrack_testbed::unique;
 use k8s_openapi::api::core::v1::Namespace;
@@ -41,7 +41,7 @@ async fn records_are_the_operators() {
             let swaps: Api<HatSwap> = Api::namespaced(other.client.clone(), SYSTEM_NAMESPACE);
             let own = ListParams::default()
                 .fields(&format!("metadata.name={}", record["metadata"]["name"].as_str().unwrap()));
-            Outcome::of(swaps.delete_collection(&DeleteParams::default(), &own).await).is_forbidden(&refused);
+            Response::of(swaps.delete_collection(&DeleteParams::default(), &own).await).is_forbidden(&refused);
         }
         operator
             .merge(&record, json!({"metadata": {"labels": {"society.zeta.io/hat": "observer"}}}))

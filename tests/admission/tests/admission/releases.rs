@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use hatrack_admission_tests::caller::{Caller, NAMESPACE, binding};
-use hatrack_admission_tests::{Outcome, eventually};
+use hatrack_admission_tests::{Response, eventually};
 use hatrack_api::HatBinding;
 use hatrack_testbed::{ControlPlane, unique};
 use kube::api::{Api, DeleteParams, ListParams};
@@ -43,7 +43,7 @@ async fn person_takes_off_the_hat_of_another_only_with_supervise_or_assign() {
         other.delete(&worn).await.is_forbidden(REFUSED);
         let bindings: Api<HatBinding> = Api::namespaced(other.client.clone(), NAMESPACE);
         let of_hat = ListParams::default().fields(&format!("spec.hat={hat}"));
-        Outcome::of(bindings.delete_collection(&DeleteParams::default(), &of_hat).await).is_forbidden(REFUSED);
+        Response::of(bindings.delete_collection(&DeleteParams::default(), &of_hat).await).is_forbidden(REFUSED);
         other.merge(&worn, lost_owner()).await.is_forbidden(REFUSED);
         other.merge(&worn, json!({"metadata": {"finalizers": ["example.org/a"]}})).await.is_forbidden(REFUSED);
     }
@@ -97,9 +97,9 @@ async fn release_is_restricted_by_the_spec_and_else_only_in_a_new_cluster() {
     let bindings: Api<HatBinding> = Api::namespaced(bob.client.clone(), NAMESPACE);
     let becomes = async |is_restricted: bool| {
         eventually("the policy has the setting", async || {
-            match Outcome::of(bindings.delete(name(&worn), &DeleteParams::default().dry_run()).await) {
-                Outcome::Allowed => !is_restricted,
-                Outcome::Refused { message, .. } => is_restricted && message.contains(REFUSED),
+            match Response::of(bindings.delete(name(&worn), &DeleteParams::default().dry_run()).await) {
+                Response::Allowed => !is_restricted,
+                Response::Refused { message, .. } => is_restricted && message.contains(REFUSED),
             }
             .then_some(())
         })
@@ -124,7 +124,7 @@ async fn release_is_restricted_by_the_spec_and_else_only_in_a_new_cluster() {
         "metadata": {"name": "hatrack-limits"}});
     administrator.delete(&limits).await.is_allowed();
     eventually("the HatPolicy is deleted", async || {
-        matches!(administrator.delete(&policy).await, Outcome::Allowed).then_some(())
+        matches!(administrator.delete(&policy).await, Response::Allowed).then_some(())
     })
     .await;
     becomes(false).await;

@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use hatrack_fake_fleet::{Desk, Lan};
+use hatrack_fake_fleet::{Deployer, Lan};
 use hatrack_machine::{Machine, Payload, boot_files, program};
 use serde_json::json;
 
@@ -16,12 +16,13 @@ async fn a_machine_that_boots_from_the_network_keeps_its_disk_until_the_answer_i
     if !can_run() {
         return;
     }
-    let (desk, lan) = (Desk::new(program("hatrack-fleet").unwrap()), Lan::start().await);
-    std::os::unix::fs::symlink(boot_files().unwrap(), desk.at("installer")).unwrap();
-    let key = desk.shell("mkdir .ssh; ssh-keygen -qt ed25519 -N '' -f key; cat key.pub").await;
-    desk.declare("gpu-1", &json!({"founds": true, "address": "10.99.0.50", "macAddresses": ["52:54:00:12:34:56"], "disks": [DISK], "sshKeys": [key]}));
-    desk.stand_in("hatrack-install", &format!("exec '{}' \"$@\"", Desk::source("packages/install.sh").display()));
-    desk.stand_in(
+    let (deployer, lan) = (Deployer::new(program("hatrack-fleet").unwrap()), Lan::start().await);
+    std::os::unix::fs::symlink(boot_files().unwrap(), deployer.at("installer")).unwrap();
+    let key = deployer.shell("mkdir .ssh; ssh-keygen -qt ed25519 -N '' -f key; cat key.pub").await;
+    deployer.declare("gpu-1", &json!({"founds": true, "address": "10.99.0.50", "macAddresses": ["52:54:00:12:34:56"], "disks": [DISK], "sshKeys": [key]}));
+    deployer
+        .stand_in("hatrack-install", &format!("exec '{}' \"$@\"", Deployer::source("packages/install.sh").display()));
+    deployer.stand_in(
         "nixos-anywhere",
         &format!("[[ $* != *disko,* ]] || ssh -i key \"${{!#}}\" mkfs.ext4 -qF -L installed {DISK}"),
     );
@@ -29,10 +30,10 @@ async fn a_machine_that_boots_from_the_network_keeps_its_disk_until_the_answer_i
     payload.program("/usr/bin/hatrack", &program("hatrack").unwrap()).unwrap();
     payload.borrow("/usr/bin/curl").unwrap();
     for (folder, script) in [("modules/fleet", "report.sh"), ("packages", "look.sh")] {
-        payload.script(&format!("/opt/{script}"), fs::read(Desk::source(folder).join(script)).unwrap()).unwrap();
+        payload.script(&format!("/opt/{script}"), fs::read(Deployer::source(folder).join(script)).unwrap()).unwrap();
     }
     payload.file("/etc/systemd/network/10-test.network", "[Match]\nDriver=virtio_net\n[Network]\nDHCP=ipv4\n").unwrap();
-    let netboot = || desk.fleet_on(&lan, "netboot --interface br0 gpu-1 -- --identity key --wait 0");
+    let netboot = || deployer.fleet_on(&lan, "netboot --interface br0 gpu-1 -- --identity key --wait 0");
 
     let mut run = netboot();
     run.says("Start them from the network").await;
@@ -47,7 +48,7 @@ async fn a_machine_that_boots_from_the_network_keeps_its_disk_until_the_answer_i
     machine.run(&start).await.unwrap();
     let id = machine.run("cat /sys/class/dmi/id/product_uuid").await.unwrap();
     let facts = json!({"system": "x86_64-linux", "disks": [DISK], "founds": true, "initrdModules": ["virtio_pci", "virtio_blk"], "hardwareId": id.trim()});
-    desk.write("facts/gpu-1.config.hatrack.installation", facts.to_string());
+    deployer.write("facts/gpu-1.config.hatrack.installation", facts.to_string());
     let label = async || machine.run(&format!("e2label {DISK}")).await.unwrap();
 
     // Somebody mounts the disk after the report.

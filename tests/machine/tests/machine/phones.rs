@@ -59,7 +59,7 @@ impl Box20 {
     /// Plugs a phone in and out again, waiting for the object each time, and returns how long that took: until the phone was
     /// shown at all, until it was shown with adb's word for it, and until it was gone.
     async fn cycle(&self, port: usize) -> [Duration; 3] {
-        let (serial, reason) = outcome(&self.phones.gadgets()[port]);
+        let (serial, reason) = expected_state(&self.phones.gadgets()[port]);
         let shown = |node: &ClusterNode| devices(node).iter().map(seen).find(|seen| seen.0 == serial);
         let what = format!("{serial:?} is shown");
         let start = Instant::now();
@@ -109,7 +109,7 @@ impl Box20 {
     /// Waits until the object shows these devices, well or ill as they should be, and no others.
     pub async fn shows(&self, what: &str, which: &[usize]) -> ClusterNode {
         let gadgets = self.phones.gadgets();
-        let mut expected: Vec<_> = which.iter().map(|port| outcome(&gadgets[*port])).collect();
+        let mut expected: Vec<_> = which.iter().map(|port| expected_state(&gadgets[*port])).collect();
         expected.sort();
         self.until(what, |node| {
             let mut shown: Vec<_> = devices(node).iter().map(seen).collect();
@@ -149,9 +149,9 @@ pub fn payload(cluster: &Cluster, agent: &AgentFiles, phones: &Phones) -> Payloa
 }
 
 /// Serial number and the reason of the health that a device is to have.
-type Outcome = (Option<String>, String);
+type DeviceState = (Option<String>, String);
 
-fn outcome(gadget: &Gadget) -> Outcome {
+fn expected_state(gadget: &Gadget) -> DeviceState {
     let reason = match (gadget.adb.as_deref(), gadget.interfaces[0].name.as_str()) {
         (Some("device"), _) => "AdbDevice",
         (Some("unauthorized"), _) => "AdbUnauthorized",
@@ -164,7 +164,7 @@ fn outcome(gadget: &Gadget) -> Outcome {
     (gadget.serial.clone(), reason.to_owned())
 }
 
-fn seen(device: &Device) -> Outcome {
+fn seen(device: &Device) -> DeviceState {
     let serial = device.attributes.get(attribute::SERIAL).map(ToString::to_string);
     (serial, if device.class == DeviceClass::Phone { device.health.reason.clone() } else { String::new() })
 }

@@ -78,7 +78,7 @@ fn files(folder: &str) -> impl Iterator<Item = (String, String)> {
 }
 
 /// Runs a command that has to end with this status and print these words.
-async fn says(machine: &Machine, command: &str, status: i32, words: &str) -> String {
+async fn assert_output(machine: &Machine, command: &str, status: i32, words: &str) -> String {
     let answer = machine.try_run(command).await.unwrap();
     assert!(
         answer.status == status && answer.output.contains(words),
@@ -89,7 +89,7 @@ async fn says(machine: &Machine, command: &str, status: i32, words: &str) -> Str
 
 /// Orders an operation as root, which succeeds if `words` is `Done`.
 async fn order(machine: &Machine, scope: &str, words: &str) -> String {
-    says(machine, &format!("hatrack op ask {scope} --why test"), (words != "Done").into(), words).await
+    assert_output(machine, &format!("hatrack op ask {scope} --why test"), (words != "Done").into(), words).await
 }
 
 async fn until(machine: &Machine, command: &str) {

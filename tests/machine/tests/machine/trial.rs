@@ -4,7 +4,7 @@
 use std::fs;
 use std::time::Duration;
 
-use hatrack_fake_fleet::{Desk, Rack};
+use hatrack_fake_fleet::{Deployer, Rack};
 use hatrack_machine::{AgentFiles, Machine, Payload, boot_files, program, text};
 use serde_json::json;
 use tokio::time::sleep;
@@ -27,7 +27,7 @@ const SYSTEMS: [(&str, &str, &str); 7] = [
 ];
 
 async fn boot(mut payload: Payload) -> Machine {
-    let stand_in = |name: &str| fs::read(Desk::source("tests/machine/systems").join(name)).unwrap();
+    let stand_in = |name: &str| fs::read(Deployer::source("tests/machine/systems").join(name)).unwrap();
     for (name, parameters, activation) in SYSTEMS {
         let at = |file| format!("/nix/store/{name}/{file}");
         payload.script(&at("bin/switch-to-configuration"), stand_in("switch-to-configuration")).unwrap();
@@ -36,7 +36,7 @@ async fn boot(mut payload: Payload) -> Machine {
         payload.file(&at("kernel-params"), parameters).unwrap();
         payload.file(&at("hatrack-boot"), name).unwrap();
     }
-    payload.script(TRIAL, fs::read(Desk::source("modules/fleet/trial.sh")).unwrap()).unwrap();
+    payload.script(TRIAL, fs::read(Deployer::source("modules/fleet/trial.sh")).unwrap()).unwrap();
     payload.script("/usr/bin/nix-env", stand_in("nix-env")).unwrap();
     payload.script("/etc/systemd/system-generators/links", stand_in("links")).unwrap();
     payload.program("/usr/bin/bootctl", &boot_files().unwrap().join("bootctl")).unwrap();
@@ -81,8 +81,9 @@ async fn a_new_system_becomes_the_boot_default_only_if_the_machine_is_as_good_as
         return;
     }
     boot_files().unwrap();
-    let rack = Rack::start(Desk::new(program("hatrack-fleet").unwrap()), &program("hatrack-operator").unwrap()).await;
-    let (desk, cluster) = (&rack.desk, Cluster::of(rack.plane.clone()).await);
+    let rack =
+        Rack::start(Deployer::new(program("hatrack-fleet").unwrap()), &program("hatrack-operator").unwrap()).await;
+    let (deployer, cluster) = (&rack.deployer, Cluster::of(rack.plane.clone()).await);
     let name = cluster.allow_new("trial").await;
     let settings = toml::toml! { lease = {period = "2s"} };
     let mut payload = cluster.payload(&AgentFiles { settings, ..AgentFiles::new("phones-1", &name) }).unwrap();
@@ -91,15 +92,18 @@ async fn a_new_system_becomes_the_boot_default_only_if_the_machine_is_as_good_as
     payload.link("/etc/systemd/system/multi-user.target.wants/ssh.service", "/lib/systemd/system/ssh.service").unwrap();
     payload.file("/etc/ssh/sshd_config.d/light.conf", "UsePAM no\n").unwrap();
     payload
-        .root_secret("/root/.ssh/authorized_keys", desk.shell("ssh-keygen -qt ed25519 -N '' -f key; cat key.pub").await)
+        .root_secret(
+            "/root/.ssh/authorized_keys",
+            deployer.shell("ssh-keygen -qt ed25519 -N '' -f key; cat key.pub").await,
+        )
         .unwrap();
     let machine = boot(payload).await;
     let port = machine.forward(22).await.unwrap();
-    desk.write(
+    deployer.write(
         "ssh_config",
         format!("Port {port}\nIdentityFile key\nUserKnownHostsFile known\nStrictHostKeyChecking accept-new\n"),
     );
-    desk.declare(&name, &json!({}));
+    deployer.declare(&name, &json!({}));
     let update = async |system, boot_hash| {
         // Ready may still be that of the time before the agent was away.
         machine.run("until curl --silent --fail 127.0.0.1:9470/readyz; do sleep 1; done").await.unwrap();
@@ -109,8 +113,8 @@ async fn a_new_system_becomes_the_boot_default_only_if_the_machine_is_as_good_as
             }
         })
         .await;
-        desk.set_system(&name, system, boot_hash);
-        desk.fleet("update --yes --settle 5s")
+        deployer.set_system(&name, system, boot_hash);
+        deployer.fleet("update --yes --settle 5s")
     };
 
     update("no-switch", "first").await.ends(1, "the activation is broken").await;

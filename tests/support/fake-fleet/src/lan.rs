@@ -9,14 +9,14 @@ use crate::Run;
 /// The owner's computer is 10.99.0.2 on the bridge `br0`, which has `tap0` for a virtual machine. The router is 10.99.0.1 and gives out
 /// 10.99.0.50. It also has the addresses from 10.99.0.31 to 10.99.0.39, from which tests speak for machines.
 pub struct Lan {
-    desk: Run,
+    deployer: Run,
     router: Run,
 }
 
 impl Lan {
     /// The namespaces end with the value.
     pub async fn start() -> Self {
-        let desk = namespace(
+        let deployer = namespace(
             "ip link add br0 up type bridge; ip address add 10.99.0.2/24 dev br0; ip link set lo up
              ip tuntap add tap0 mode tap; ip link set tap0 master br0 up; echo started; read -r",
         )
@@ -27,20 +27,20 @@ impl Lan {
              for last in 1 {{31..39}}; do ip address add 10.99.0.$last/24 dev eth0; done
              exec setpriv --pdeathsig KILL /usr/sbin/dnsmasq --no-daemon --conf-file=/dev/null --port=0 --leasefile-ro --no-ping \
                  --quiet-dhcp --dhcp-authoritative --dhcp-ignore-clid --dhcp-range=10.99.0.50,10.99.0.50",
-            desk.pid()
+            deployer.pid()
         ))
         .await;
-        Self { desk, router }
+        Self { deployer, router }
     }
 
     /// A process in the namespace with the bridge.
     pub fn pid(&self) -> u32 {
-        self.desk.pid()
+        self.deployer.pid()
     }
 
     /// A program on the owner's computer.
-    pub fn on_desk(&self, program: impl AsRef<OsStr>) -> Command {
-        inside(&self.desk, program.as_ref())
+    pub fn on_deployer(&self, program: impl AsRef<OsStr>) -> Command {
+        inside(&self.deployer, program.as_ref())
     }
 
     /// A program at the other end of the cable.

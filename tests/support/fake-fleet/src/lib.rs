@@ -2,12 +2,12 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::missing_panics_doc, reason = "a helper of a test fails the test")]
 
-mod desk;
+mod deployer;
 mod lan;
 mod rack;
 mod run;
 
-pub use desk::Desk;
+pub use deployer::Deployer;
 pub use lan::Lan;
 pub use rack::Rack;
 pub use run::Run;

@@ -13,12 +13,12 @@ use kube::api::PostParams;
 use kube::{Api, Client};
 use serde_json::json;
 
-use crate::Desk;
+use crate::Deployer;
 
 /// A cluster and the computer of its owner.
 pub struct Rack {
     /// It has the administrator's kubeconfig, and kubectl.
-    pub desk: Desk,
+    pub deployer: Deployer,
     pub plane: Arc<PrivateControlPlane>,
     admin: Client,
     machines: Vec<(Program, MachineCopy)>,
@@ -27,26 +27,27 @@ pub struct Rack {
 
 impl Rack {
     /// A cluster without machines.
-    pub async fn start(desk: Desk, operator: &Path) -> Self {
-        desk.stand_in("kubectl", &format!("exec '{}' \"$@\"", kubectl().unwrap().display()));
+    pub async fn start(deployer: Deployer, operator: &Path) -> Self {
+        deployer.stand_in("kubectl", &format!("exec '{}' \"$@\"", kubectl().unwrap().display()));
         let plane = ControlPlane::private(Options { audit: false, ..Options::default() }).await.unwrap();
-        plane.install(&Desk::source("k8s")).await.unwrap();
-        std::fs::copy(plane.kubeconfig_for(&plane.admin_identity().unwrap()).unwrap(), desk.at("kubeconfig")).unwrap();
+        plane.install(&Deployer::source("k8s")).await.unwrap();
+        std::fs::copy(plane.kubeconfig_for(&plane.admin_identity().unwrap()).unwrap(), deployer.at("kubeconfig"))
+            .unwrap();
         let identity = plane.client_certificate("society:operator", &[], Duration::from_hours(2)).unwrap();
-        let operator = start(&desk, operator, "operator", &plane.kubeconfig_for(&identity).unwrap(), "");
+        let operator = start(&deployer, operator, "operator", &plane.kubeconfig_for(&identity).unwrap(), "");
         Self {
             admin: plane.admin().await.unwrap(),
             plane: Arc::new(plane),
-            desk,
+            deployer,
             machines: Vec::new(),
             _operator: operator,
         }
     }
 
     /// Adds a member of Kubernetes with eight GPUs, and waits until it is Ready. It runs the system `first`, with the boot hash `first`.
-    /// Its files are in the folder `name` of the desk.
+    /// Its files are in the folder `name` of the deployer.
     pub async fn add(&mut self, agent: &Path, name: &str, class: &str) {
-        let (desk, tree) = (&self.desk, machine_copy("server-8gpu").unwrap());
+        let (deployer, tree) = (&self.deployer, machine_copy("server-8gpu").unwrap());
         let (role, binding) = access::node(name);
         let node = json!({"metadata": {"name": name}, "status": {"conditions": [{"type": "Ready", "status": "True"}]}});
         let create = PostParams::default();
@@ -54,7 +55,7 @@ impl Rack {
         Api::all(self.admin.clone()).create(&create, &binding).await.unwrap();
         Api::<Node>::all(self.admin.clone()).create(&create, &serde_json::from_value(node).unwrap()).await.unwrap();
 
-        let (root, own) = (tree.path().display(), desk.at(name));
+        let (root, own) = (tree.path().display(), deployer.at(name));
         std::fs::create_dir_all(own.join("hats")).unwrap();
         let settings = format!(
             "name = '{name}'\nclass = '{class}'\nhardware-id = 'id-of-{name}'\nroot = '{root}'\nstate-dir = '{0}/state'\n\
@@ -62,7 +63,7 @@ impl Rack {
             own.display()
         );
         let agent = start(
-            desk,
+            deployer,
             agent,
             name,
             &self.plane.kubeconfig_for(&self.plane.node_identity(name).unwrap()).unwrap(),
@@ -70,19 +71,20 @@ impl Rack {
         );
         let (pid, listens) = (agent.pid(), agent.says("serving /metrics").await["address"].clone());
         let address = format!("127.0.1.{}", self.machines.len() + 1);
-        desk.stand_in("ssh", include_str!("../scripts/ssh"));
-        desk.shell(&format!(
-            "ln -s {name} root@{address}; cd {name}; ln -s '{root}' tree; echo {pid} >pid; echo first >boot-hash
+        deployer.stand_in("ssh", include_str!("../scripts/ssh"));
+        deployer
+            .shell(&format!(
+                "ln -s {name} root@{address}; cd {name}; ln -s '{root}' tree; echo {pid} >pid; echo first >boot-hash
              echo /nix/store/first | tee system >default"
-        ))
-        .await;
+            ))
+            .await;
         let mac = format!("52:54:00:00:00:{:02}", self.machines.len());
-        desk.declare(
+        deployer.declare(
             name,
             &json!({"address": address, "agent": listens, "class": class, "serves": class == "control-plane",
             "founds": class == "control-plane" && self.machines.is_empty(), "macAddresses": [mac]}),
         );
-        desk.set_system(name, "first", "first");
+        deployer.set_system(name, "first", "first");
         self.machines.push((agent, tree));
         let ready = async {
             while !self.is_ready(name).await {
@@ -100,9 +102,9 @@ impl Rack {
     }
 }
 
-fn start(desk: &Desk, program: &Path, name: &str, kubeconfig: &Path, settings: &str) -> Program {
+fn start(deployer: &Deployer, program: &Path, name: &str, kubeconfig: &Path, settings: &str) -> Program {
     let file = format!("{name}.toml");
-    desk.write(
+    deployer.write(
         &file,
         format!(
             "listen = '127.0.0.1:0'\napi.kubeconfig = '{}'\nbackoff = {{min = '50ms', max = '1s'}}\n{settings}",
@@ -112,7 +114,7 @@ fn start(desk: &Desk, program: &Path, name: &str, kubeconfig: &Path, settings: &
     Program::start(
         Command::new(program)
             .args(["run", "--log-format", "json", "--config"])
-            .arg(desk.at(&file))
+            .arg(deployer.at(&file))
             .env("HATRACK_LOG", "info"),
     )
 }

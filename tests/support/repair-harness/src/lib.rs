@@ -4,15 +4,15 @@
 #![allow(clippy::unwrap_used, clippy::missing_panics_doc, reason = "a helper of a test fails the test")]
 
 mod accounts;
-mod desk;
 mod nats;
 mod shell;
-mod site;
+mod test_host;
+mod workstation;
 
 pub use accounts::Account;
-pub use desk::Desk;
 pub use nats::NatsServer;
 pub use shell::{Output, Shell, playbook, until};
-pub use site::Site;
+pub use test_host::TestHost;
+pub use workstation::Workstation;
 
 const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../..");

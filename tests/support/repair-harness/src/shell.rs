@@ -58,11 +58,11 @@ impl Shell {
 
     /// Runs a command that has to succeed, and returns its data.
     pub async fn ok(&self, line: &str) -> String {
-        self.says(line, 0, "").await
+        self.assert_output(line, 0, "").await
     }
 
     /// Runs a command that has to end with this code and print these words, and returns its data.
-    pub async fn says(&self, line: &str, code: i32, words: &str) -> String {
+    pub async fn assert_output(&self, line: &str, code: i32, words: &str) -> String {
         let output = self.run(line).await;
         let has_words = output.data.contains(words) || output.messages.contains(words);
         assert!(output.code == Some(code) && has_words, "`{line}`: expected {code} and `{words}`: {output:#?}");

@@ -2,37 +2,37 @@
 
 use hatrack_fixtures::is_root;
 
-use crate::{SIGN_ALL, site};
+use crate::{SIGN_ALL, host};
 
 #[tokio::test]
 async fn the_contract_is_checked_and_shows_in_the_metrics() {
     if !is_root("systemd") {
         return;
     }
-    let site = site("control-1").await;
-    let (apply, keeper) = (site.start("apply").await, site.start("keep").await);
+    let host = host("control-1").await;
+    let (apply, keeper) = (host.start("apply").await, host.start("keep").await);
     let findings =
         async |mode| apply.metric(&format!("hatrack_ops_check_findings{{mode=\"{mode}\"}}")).await.to_string();
     assert_eq!(findings("contract").await, "NaN");
-    site.ok("hatrack-keeper check contract --record").await;
+    host.ok("hatrack-keeper check contract --record").await;
     assert_eq!(findings("contract").await, "0");
 
     drop(keeper);
-    site.configure("operations.ghost = { arguments = ['*'], limit = { count = 1, per = '1h' } }");
-    site.manager.unit("hatrack-op-stray@.service", "[Service]\nExecStart=/bin/true\n");
+    host.configure("operations.ghost = { arguments = ['*'], limit = { count = 1, per = '1h' } }");
+    host.manager.unit("hatrack-op-stray@.service", "[Service]\nExecStart=/bin/true\n");
     for words in
         ["ghost is enabled, but", "stray is not enabled", "runs with other signers or operations", "keeper: no answer"]
     {
-        site.says("hatrack-keeper check contract --record", 1, words).await;
+        host.assert_output("hatrack-keeper check contract --record", 1, words).await;
     }
     assert_eq!(findings("contract").await, "4");
-    site.ok("hatrack-keeper check policy --record").await;
-    site.says("rm keeper.toml; hatrack-keeper check policy --record", 2, "failed to read").await;
+    host.ok("hatrack-keeper check policy --record").await;
+    host.assert_output("rm keeper.toml; hatrack-keeper check policy --record", 2, "failed to read").await;
     assert_eq!(findings("policy").await, "NaN");
 
     drop(apply);
-    let _apply = site.start("apply").await;
-    site.says("hatrack op ask ghost:a --why x", 1, "systemd has no such unit").await;
+    let _apply = host.start("apply").await;
+    host.assert_output("hatrack op ask ghost:a --why x", 1, "systemd has no such unit").await;
 }
 
 #[tokio::test]
@@ -40,23 +40,24 @@ async fn files_are_read_as_the_flake_renders_and_as_people_save_them() {
     if !is_root("systemd") {
         return;
     }
-    let site = site("control-1").await;
+    let host = host("control-1").await;
     for (text, file) in [("repair/ops", "a"), ("repair/keeper", "policy"), ("repair-connected/ops", "b")] {
         let json =
             std::fs::read(format!("{}/../../../tests/nix/texts/{text}.json", env!("CARGO_MANIFEST_DIR"))).unwrap();
-        std::fs::write(site.path(file), serde_json::from_slice::<toml::Table>(&json).unwrap().to_string()).unwrap();
+        std::fs::write(host.path(file), serde_json::from_slice::<toml::Table>(&json).unwrap().to_string()).unwrap();
     }
-    site.ok("hatrack-keeper check policy --config a policy; hatrack-keeper check policy --config b").await;
+    host.ok("hatrack-keeper check policy --config a policy; hatrack-keeper check policy --config b").await;
 
-    site.policy(&SIGN_ALL.replace("restart", "risky"));
-    site.says("hatrack-keeper check policy", 1, "could hit all machines at once").await;
-    site.says("hatrack-keeper keep", 2, "could hit all machines at once").await;
-    site.policy(&SIGN_ALL.replace("persona:*", "persona:oto"));
-    site.says("hatrack-keeper check policy", 1, "`persona:oto`, which is none of persona:otto, asker:pod").await;
-    site.policy(SIGN_ALL);
-    site.ok("for file in ops.toml keeper.toml keeper pod; do sed 's/$/\\r/' $file | iconv -t UTF-16 >new; mv new $file; done").await;
-    let _programs = (site.start("apply").await, site.start("keep").await);
-    site.ok("hatrack op ask restart:a --why x --key pod").await;
-    assert_eq!(site.ok("echo password=x | iconv -t UTF-16 | hatrack-keeper redact").await, "password=[removed]");
-    site.says("head -c 65M /dev/zero | hatrack-keeper redact", 2, "more than 64 MiB").await;
+    host.policy(&SIGN_ALL.replace("restart", "risky"));
+    host.assert_output("hatrack-keeper check policy", 1, "could hit all machines at once").await;
+    host.assert_output("hatrack-keeper keep", 2, "could hit all machines at once").await;
+    host.policy(&SIGN_ALL.replace("persona:*", "persona:oto"));
+    host.assert_output("hatrack-keeper check policy", 1, "`persona:oto`, which is none of persona:otto, asker:pod")
+        .await;
+    host.policy(SIGN_ALL);
+    host.ok("for file in ops.toml keeper.toml keeper pod; do sed 's/$/\\r/' $file | iconv -t UTF-16 >new; mv new $file; done").await;
+    let _programs = (host.start("apply").await, host.start("keep").await);
+    host.ok("hatrack op ask restart:a --why x --key pod").await;
+    assert_eq!(host.ok("echo password=x | iconv -t UTF-16 | hatrack-keeper redact").await, "password=[removed]");
+    host.assert_output("head -c 65M /dev/zero | hatrack-keeper redact", 2, "more than 64 MiB").await;
 }

@@ -3,7 +3,7 @@
 use hatrack_fixtures::is_root;
 use hatrack_testbed::{ControlPlane, Options, Server, kubectl};
 
-use crate::site;
+use crate::host;
 
 const OBJECTS: &str = r#"
 {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "gpu-1"}}
@@ -20,11 +20,11 @@ async fn held_requests_are_listed_with_the_proposals() {
         return;
     }
     let plane = ControlPlane::with_hatrack().await.unwrap();
-    let site = site("control-1").await;
-    let admin = site.with("KUBECONFIG", plane.kubeconfig_for(&plane.admin_identity().unwrap()).unwrap());
-    admin.says("hatrack proposals", 0, "the held requests of this machine are unknown").await;
-    let _programs = (site.start("apply").await, site.start("keep").await);
-    site.says("otto op ask risky:a --why x", 1, "Held for a person").await;
+    let host = host("control-1").await;
+    let admin = host.with("KUBECONFIG", plane.kubeconfig_for(&plane.admin_identity().unwrap()).unwrap());
+    admin.assert_output("hatrack proposals", 0, "the held requests of this machine are unknown").await;
+    let _programs = (host.start("apply").await, host.start("keep").await);
+    host.assert_output("otto op ask risky:a --why x", 1, "Held for a person").await;
     admin.ok("hatrack proposals | grep 'Held .*risky:a .*persona:otto'").await;
 }
 
@@ -35,16 +35,17 @@ async fn drain_uncordon_and_token_act_verify_and_undo() {
     }
     let plane = ControlPlane::private(Options { audit: false, ..Options::default() }).await.unwrap();
     plane.install(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../k8s/crds").as_ref()).await.unwrap();
-    let (site, kubeconfig) = (site("control-1").await, plane.kubeconfig_for(&plane.admin_identity().unwrap()).unwrap());
-    std::os::unix::fs::symlink(kubectl().unwrap(), site.path("bin/kubectl")).unwrap();
-    let variables = format!("KUBECONFIG={} TOKENS={}", kubeconfig.display(), site.path("tokens").display());
+    let (host, kubeconfig) = (host("control-1").await, plane.kubeconfig_for(&plane.admin_identity().unwrap()).unwrap());
+    std::os::unix::fs::symlink(kubectl().unwrap(), host.path("bin/kubectl")).unwrap();
+    let variables = format!("KUBECONFIG={} TOKENS={}", kubeconfig.display(), host.path("tokens").display());
     for name in ["drain", "uncordon", "token"] {
-        site.operation(name, name, &format!("modules/repair/operations/{name}.sh"), &variables);
+        host.operation(name, name, &format!("modules/repair/operations/{name}.sh"), &variables);
     }
-    let (_apply, admin) = (site.start("apply").await, site.with("KUBECONFIG", kubeconfig));
+    let (_apply, admin) = (host.start("apply").await, host.with("KUBECONFIG", kubeconfig));
     admin.ok(&format!("kubectl create --validate=false -f - <<<'{OBJECTS}'")).await;
-    let ask =
-        async |scope: &str, code, words: &str| site.says(&format!("hatrack op ask {scope} --why x"), code, words).await;
+    let ask = async |scope: &str, code, words: &str| {
+        host.assert_output(&format!("hatrack op ask {scope} --why x"), code, words).await
+    };
     let cordoned = async || admin.ok("kubectl get node gpu-1 -o 'jsonpath={.spec.unschedulable}'").await;
 
     ask("drain:gpu-3", 1, "has no node gpu-3").await;
@@ -67,8 +68,8 @@ async fn drain_uncordon_and_token_act_verify_and_undo() {
         ask("token:phones-1", 0, "tokens/phones-1.toml").await;
     }
     let id = admin.ok("hatrack token list -o name").await;
-    assert!(site.read("tokens/phones-1.toml").contains(&format!("\"{id}.")));
-    assert_eq!(site.ok("stat -c %a tokens/*").await, "600");
+    assert!(host.read("tokens/phones-1.toml").contains(&format!("\"{id}.")));
+    assert_eq!(host.ok("stat -c %a tokens/*").await, "600");
 
     plane.kill(Server::ApiServer).unwrap();
     for scope in ["drain:gpu-1", "uncordon:gpu-1", "token:phones-1"] {

@@ -15,12 +15,12 @@ mod released;
 mod requests;
 mod usb;
 
-use hatrack_repair_harness::Site;
+use hatrack_repair_harness::TestHost;
 use hatrack_testbed::program;
 
 /// A rule that signs every `restart`.
 const SIGN_ALL: &str = "[[auto-sign]]\nname = 'all'\nscopes = ['restart:*']\nfrom = ['persona:*', 'asker:*']\n";
 
-async fn site(name: &str) -> Site {
-    Site::new(name, [&program("hatrack").unwrap(), env!("CARGO_BIN_EXE_hatrack-keeper").as_ref()]).await
+async fn host(name: &str) -> TestHost {
+    TestHost::new(name, [&program("hatrack").unwrap(), env!("CARGO_BIN_EXE_hatrack-keeper").as_ref()]).await
 }

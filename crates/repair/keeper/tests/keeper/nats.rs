@@ -9,22 +9,22 @@ use hatrack_fixtures::faketime::shifted;
 use hatrack_fixtures::is_root;
 use hatrack_ops::protocol::{Call, Query};
 use hatrack_ops::token::{Claims, Kind};
-use hatrack_repair_harness::{NatsServer, Site, until};
+use hatrack_repair_harness::{NatsServer, TestHost, until};
 use hatrack_testbed::soon;
 use hatrack_transport::socket;
 use serde_json::json;
 
 use crate::ledger::has_journal;
-use crate::{SIGN_ALL, site};
+use crate::{SIGN_ALL, host};
 
-async fn connected(name: &str, server: &NatsServer) -> Site {
-    let site = site(name).await;
-    site.configure(&format!("nats.url = '{}'", server.url()));
-    site
+async fn connected(name: &str, server: &NatsServer) -> TestHost {
+    let host = host(name).await;
+    host.configure(&format!("nats.url = '{}'", server.url()));
+    host
 }
 
 /// control-1, whose keeper signs for gpu-1, and gpu-1.
-pub async fn pair(server: &NatsServer) -> (Site, Site) {
+pub async fn pair(server: &NatsServer) -> (TestHost, TestHost) {
     let (control, gpu) = (connected("control-1", server).await, connected("gpu-1", server).await);
     control.configure("keeper.machines = ['gpu-1']");
     control.policy(SIGN_ALL);
@@ -39,7 +39,7 @@ async fn jetstream(server: &NatsServer) -> jetstream::Context {
 }
 
 /// The pod's request for `restart:ID` on gpu-1.
-async fn request(control: &Site, gpu: &Site, id: &str) -> String {
+async fn request(control: &TestHost, gpu: &TestHost, id: &str) -> String {
     let status = socket::call(&gpu.path("order"), &Call::Query(Query::Status)).await.unwrap().status().unwrap();
     let now = jiff::Timestamp::now().as_second();
     let claims = json!({"aud": "home", "sub": "gpu-1", "scope": format!("restart:{id}"), "jti": id, "why": "x",
@@ -65,17 +65,17 @@ async fn persons_pods_and_personas_reach_another_machine() {
         publish(&server, "ops.cmd.home.gpu-1", "junk").await
             && publish(&server, "ops.pending.home.gpu-1", "junk").await
     );
-    control.says("hatrack op ask restart:a --why x --on gpu-1 --key ada", 0, "ordered by ada").await;
-    control.says("hatrack op ask restart:b --why x --on gpu-1 --key pod", 0, "by the rule all").await;
-    control.says("otto op ask restart:c --why x --on gpu-1", 0, "by the rule all").await;
-    control.says("hatrack op ask restart:x --why x --on gpu-1 --as-root", 1, "has to be signed").await;
-    let held = control.says("otto op ask risky:d --why x --on gpu-1", 1, "Held").await;
+    control.assert_output("hatrack op ask restart:a --why x --on gpu-1 --key ada", 0, "ordered by ada").await;
+    control.assert_output("hatrack op ask restart:b --why x --on gpu-1 --key pod", 0, "by the rule all").await;
+    control.assert_output("otto op ask restart:c --why x --on gpu-1", 0, "by the rule all").await;
+    control.assert_output("hatrack op ask restart:x --why x --on gpu-1 --as-root", 1, "has to be signed").await;
+    let held = control.assert_output("otto op ask risky:d --why x --on gpu-1", 1, "Held").await;
     control.ok(&format!("{} --yes --key ada", held.rsplit(": ").next().unwrap())).await;
     assert_eq!(gpu.starts(), ["a", "b", "c", "d"]);
 
     server.kill();
-    control.says("hatrack op status --on gpu-1", 2, "`--ssh root@gpu-1` works without NATS").await;
-    control.says("otto op ask restart:here --why x", 0, "by the rule all").await;
+    control.assert_output("hatrack op status --on gpu-1", 2, "`--ssh root@gpu-1` works without NATS").await;
+    control.assert_output("otto op ask restart:here --why x", 0, "by the rule all").await;
 }
 
 #[tokio::test]
@@ -108,8 +108,8 @@ async fn nothing_runs_twice_and_the_ledger_is_whole_whatever_is_killed() {
     let (control, gpu) = pair(&server).await;
     let services = [(&gpu, "apply"), (&control, "keep"), (&control, "ledger"), (&control, "apply")];
     let mut programs = Vec::new();
-    for (site, service) in services {
-        programs.push(Some(site.start(service).await));
+    for (host, service) in services {
+        programs.push(Some(host.start(service).await));
     }
     for round in 0..10 {
         let id = format!("request-{round}");
@@ -173,21 +173,21 @@ async fn keepers_take_turns_at_disruptive_operations() {
     let server = NatsServer::start().await;
     let (one, two) = (connected("control-1", &server).await, connected("control-2", &server).await);
     let mut programs = Vec::new();
-    for site in [&one, &two] {
-        site.policy(&SIGN_ALL.replace("restart", "risky"));
+    for host in [&one, &two] {
+        host.policy(&SIGN_ALL.replace("restart", "risky"));
         for service in ["keep", "apply"] {
-            programs.push(site.start(service).await);
+            programs.push(host.start(service).await);
             programs.last().unwrap().says("reading from NATS").await;
         }
     }
     // A refused order releases the lock.
-    two.says("otto op ask risky:a --why x --state old", 1, "no longer in the state").await;
+    two.assert_output("otto op ask risky:a --why x --state old", 1, "no longer in the state").await;
     one.ok("otto op ask risky:wait --why x --no-wait").await;
-    two.says("otto op ask risky:b --why x", 1, "risky:wait on control-1 has no outcome yet").await;
+    two.assert_output("otto op ask risky:b --why x", 1, "risky:wait on control-1 has no outcome yet").await;
     one.until("touch wait; grep Done journal.jsonl").await;
     two.ok("otto op ask risky:c --why x").await;
     programs.pop();
-    one.says("otto op ask risky:d --why x", 1, "no answer from control-2").await;
+    one.assert_output("otto op ask risky:d --why x", 1, "no answer from control-2").await;
     assert_eq!([one.starts(), two.starts()], [["wait"], ["c"]]);
 }
 
@@ -197,16 +197,16 @@ async fn a_stream_with_another_retention_is_refused_until_it_is_deleted() {
         return;
     }
     let server = NatsServer::start().await;
-    let (site, jetstream) = (connected("control-1", &server).await, jetstream(&server).await);
+    let (host, jetstream) = (connected("control-1", &server).await, jetstream(&server).await);
     let wrong =
         stream::Config { name: "ops-cmd-home".into(), subjects: vec!["ops.cmd.home.*".into()], ..Default::default() };
     jetstream.create_stream(wrong).await.unwrap();
-    let (apply, _keeper) = (site.start("apply").await, site.start("keep").await);
+    let (apply, _keeper) = (host.start("apply").await, host.start("keep").await);
     apply.says("must have the retention WorkQueue").await;
-    site.says("hatrack-keeper check contract", 1, "nats: the stream ops-cmd-home must have").await;
-    site.ok("hatrack op ask restart:a --why x").await;
+    host.assert_output("hatrack-keeper check contract", 1, "nats: the stream ops-cmd-home must have").await;
+    host.ok("hatrack op ask restart:a --why x").await;
     jetstream.delete_stream("ops-cmd-home").await.unwrap();
-    site.until("hatrack-keeper check contract").await;
+    host.until("hatrack-keeper check contract").await;
 }
 
 #[tokio::test]
@@ -230,8 +230,8 @@ async fn an_asker_chooses_neither_the_subject_of_the_reply_nor_what_a_person_sig
             .unwrap();
     }
     assert_eq!(soon("a reply", replies.next()).await.unwrap().subject.as_str(), "_INBOX.reply");
-    gpu.says("hatrack op held", 0, "a keeper sees that only on its own machine").await;
-    gpu.says("hatrack op sign request-1 --yes", 1, "several ids").await;
+    gpu.assert_output("hatrack op held", 0, "a keeper sees that only on its own machine").await;
+    gpu.assert_output("hatrack op sign request-1 --yes", 1, "several ids").await;
 }
 
 #[tokio::test]
@@ -243,7 +243,7 @@ async fn nats_server_cannot_choose_what_a_person_signs() {
     let (control, gpu) = pair(&server).await;
     let (apply, _keeper) = (gpu.start("apply").await, control.start("keep").await);
     apply.says("reading from NATS").await;
-    let id = control.says("otto op ask risky:harmless --why x --on gpu-1 -o name", 1, "").await;
+    let id = control.assert_output("otto op ask risky:harmless --why x --on gpu-1 -o name", 1, "").await;
     let status = socket::call(&gpu.path("order"), &Call::Query(Query::Status)).await.unwrap();
     let forged = serde_json::to_string(&status).unwrap().replace("risky:harmless", "restart:harmful");
     drop(apply);
@@ -257,14 +257,16 @@ async fn nats_server_cannot_choose_what_a_person_signs() {
     });
     control.until("hatrack op status --on gpu-1").await;
     let sign = format!("hatrack op sign {id:.8} --on gpu-1 --key ada");
-    control.says(&format!("{sign} --yes"), 2, "`--yes` needs the scope").await;
-    control.says(&format!("{sign} --yes risky:harmless"), 1, "is for restart:harmful, not for risky:harmless").await;
-    control.says(&sign, 1, "restart:harmful on gpu-1 in home").await;
+    control.assert_output(&format!("{sign} --yes"), 2, "`--yes` needs the scope").await;
+    control
+        .assert_output(&format!("{sign} --yes risky:harmless"), 1, "is for restart:harmful, not for risky:harmless")
+        .await;
+    control.assert_output(&sign, 1, "restart:harmful on gpu-1 in home").await;
     answers.abort();
 
     let _apply = gpu.start("apply").await;
     control.until("hatrack op held --on gpu-1 | grep risky:harmless").await;
-    control.says(&format!("{sign} --yes risky:harmless"), 0, "ordered by ada").await;
+    control.assert_output(&format!("{sign} --yes risky:harmless"), 0, "ordered by ada").await;
     assert_eq!(gpu.starts(), ["harmless"]);
 }
 
@@ -297,7 +299,7 @@ async fn line_that_cannot_be_placed_holds_back_only_its_machine() {
     gpu.ok("hatrack op ask restart:b --why x").await;
     has_journal(&control, "ledger.git", "gpu-1", &gpu).await;
     has_journal(&control, "ledger.git", "control-1", &control).await;
-    let findings = control.says(&shifted("+1h", "hatrack-keeper check ledger"), 1, "").await;
+    let findings = control.assert_output(&shifted("+1h", "hatrack-keeper check ledger"), 1, "").await;
     assert!(
         findings.starts_with("behind: the last line of pi-1 in NATS") && findings.lines().count() == 1,
         "{findings}"

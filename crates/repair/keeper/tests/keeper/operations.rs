@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use hatrack_fixtures::is_root;
 use hatrack_testbed::{ControlPlane, Options, kubectl};
 
-use crate::{SIGN_ALL, site};
+use crate::{SIGN_ALL, host};
 
 #[tokio::test]
 async fn reboot_leaves_etcd_its_majority() {
@@ -14,21 +14,21 @@ async fn reboot_leaves_etcd_its_majority() {
         return;
     }
     let plane = ControlPlane::private(Options { audit: false, ..Options::default() }).await.unwrap();
-    let site = site("control-1").await;
-    symlink(kubectl().unwrap(), site.path("bin/kubectl")).unwrap();
-    site.script("systemd-notify", "").await;
-    site.manager.unit("reboot.target", "[Unit]\n");
+    let host = host("control-1").await;
+    symlink(kubectl().unwrap(), host.path("bin/kubectl")).unwrap();
+    host.script("systemd-notify", "").await;
+    host.manager.unit("reboot.target", "[Unit]\n");
     let scripts = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../modules/repair");
-    let root = site.with("KUBECONFIG", plane.kubeconfig_for(&plane.admin_identity().unwrap()).unwrap());
+    let root = host.with("KUBECONFIG", plane.kubeconfig_for(&plane.admin_identity().unwrap()).unwrap());
     // `others` has a letter for each other server with an address: up or down.
     let reboot = async |node: &str, servers: u8, others: &str, refusal: &str| {
         let urls: Vec<_> =
             others.chars().map(|state| if state == 'u' { plane.url() } else { "https://127.0.0.1:1" }).collect();
         let variables = format!("ARGUMENTS=now NODE={node} SERVERS={servers} OTHER_SERVERS='{}'", urls.join(" "));
         let line = format!("{variables} {scripts}/operation.sh {scripts}/operations/reboot.sh now");
-        root.says(&line, if refusal.is_empty() { 0 } else { 75 }, refusal).await;
-        site.manager.until("reboot.target", if refusal.is_empty() { "active" } else { "inactive" }).await;
-        site.manager.run(&["stop", "reboot.target"]);
+        root.assert_output(&line, if refusal.is_empty() { 0 } else { 75 }, refusal).await;
+        host.manager.until("reboot.target", if refusal.is_empty() { "active" } else { "inactive" }).await;
+        host.manager.run(&["stop", "reboot.target"]);
     };
     let boot = async |id: &str| {
         let node = format!(
@@ -66,31 +66,31 @@ async fn reboot_keeps_its_turn_unless_systemctl_fails() {
         return;
     }
     let plane = ControlPlane::private(Options { audit: false, ..Options::default() }).await.unwrap();
-    let site = site("control-1").await;
-    symlink(kubectl().unwrap(), site.path("bin/kubectl")).unwrap();
+    let host = host("control-1").await;
+    symlink(kubectl().unwrap(), host.path("bin/kubectl")).unwrap();
     let (kubeconfig, url) = (plane.kubeconfig_for(&plane.admin_identity().unwrap()).unwrap(), plane.url());
-    let (unit, root) = ("hatrack-op-reboot@now.service", site.with("KUBECONFIG", &kubeconfig));
+    let (unit, root) = ("hatrack-op-reboot@now.service", host.with("KUBECONFIG", &kubeconfig));
     // This systemctl returns only when the unit is being stopped.
     let late = format!(
         r#"mkdir late; real=$(command -v systemctl); printf '%s\n' '#!/bin/sh' "$real \"\$@\" || exit" \
            "until [ \$($real show --value -p ActiveState {unit}) = deactivating ]; do sleep 0.05; done" >late/systemctl
            chmod +x late/systemctl; echo "$PWD/late:$PATH""#
     );
-    let (path, kubeconfig) = (site.ok(&late).await, kubeconfig.display());
+    let (path, kubeconfig) = (host.ok(&late).await, kubeconfig.display());
     let variables =
         format!(r#""PATH={}" KUBECONFIG={kubeconfig} ARGUMENTS=now NODE=a "OTHER_SERVERS={url} {url}""#, path.trim());
-    site.operation("reboot", "usb-cycle", "modules/repair/operations/reboot.sh", &variables);
+    host.operation("reboot", "usb-cycle", "modules/repair/operations/reboot.sh", &variables);
     for (target, state, holder) in [
         ("RefuseManualStart=yes".to_owned(), "failed", ""),
         (format!("Conflicts={unit}\nAfter={unit}"), "inactive", "a"),
     ] {
-        site.manager.unit("reboot.target", &format!("[Unit]\n{target}\n"));
-        site.ok(&format!("systemctl daemon-reload; systemctl start {unit} || true")).await;
-        site.manager.until("reboot.target", if holder.is_empty() { "inactive" } else { "active" }).await;
+        host.manager.unit("reboot.target", &format!("[Unit]\n{target}\n"));
+        host.ok(&format!("systemctl daemon-reload; systemctl start {unit} || true")).await;
+        host.manager.until("reboot.target", if holder.is_empty() { "inactive" } else { "active" }).await;
         let lease =
             "kubectl -n kube-system get lease hatrack-reboot --ignore-not-found -o jsonpath={.spec.holderIdentity}";
         assert_eq!(root.ok(lease).await.trim(), holder);
-        assert_eq!(site.manager.property(unit, "ActiveState"), state);
+        assert_eq!(host.manager.property(unit, "ActiveState"), state);
     }
 }
 
@@ -99,28 +99,28 @@ async fn another_name_of_a_unit_does_not_get_past_require_manual() {
     if !is_root("systemd") {
         return;
     }
-    let site = site("control-1").await;
-    site.manager.unit("k3s.service", "[Service]\nExecStart=/bin/sleep infinity\n");
-    let file = PathBuf::from(site.manager.property("k3s.service", "FragmentPath"));
+    let host = host("control-1").await;
+    host.manager.unit("k3s.service", "[Service]\nExecStart=/bin/sleep infinity\n");
+    let file = PathBuf::from(host.manager.property("k3s.service", "FragmentPath"));
     symlink("k3s.service", file.with_file_name("kube.service")).unwrap();
-    site.ok("systemctl daemon-reload; systemctl start k3s.service").await;
-    site.operation("restart", "usb-cycle", "modules/repair/operations/restart.sh", "STEADY=0");
-    site.policy(&format!("{SIGN_ALL}[[require-manual]]\nscopes = ['restart:k3s.service']"));
-    let _programs = (site.start("apply").await, site.start("keep").await);
-    let run = || site.manager.property("k3s.service", "InvocationID");
+    host.ok("systemctl daemon-reload; systemctl start k3s.service").await;
+    host.operation("restart", "usb-cycle", "modules/repair/operations/restart.sh", "STEADY=0");
+    host.policy(&format!("{SIGN_ALL}[[require-manual]]\nscopes = ['restart:k3s.service']"));
+    let _programs = (host.start("apply").await, host.start("keep").await);
+    let run = || host.manager.property("k3s.service", "InvocationID");
     let before = run();
-    site.says("otto op ask restart:k3s.service --why x", 1, "Held for a person").await;
+    host.assert_output("otto op ask restart:k3s.service --why x", 1, "Held for a person").await;
     for name in ["k3s", "kube.service"] {
-        site.says(&format!("otto op ask restart:{name} --why x"), 1, "is another name of k3s.service").await;
+        host.assert_output(&format!("otto op ask restart:{name} --why x"), 1, "is another name of k3s.service").await;
     }
     assert_eq!(run(), before);
 
     // The configuration does not allow the Id.
     for (arguments, name) in [("k3s", "k3s"), ("kube.*", "kube.service"), ("kube*", "kube.service")] {
         let (before, variables) = (run(), format!("STEADY=0 ARGUMENTS={arguments}"));
-        site.operation("restart", "usb-cycle", "modules/repair/operations/restart.sh", &variables);
-        site.says(&format!("hatrack op ask restart:{name} --why x"), 0, "Done").await;
+        host.operation("restart", "usb-cycle", "modules/repair/operations/restart.sh", &variables);
+        host.assert_output(&format!("hatrack op ask restart:{name} --why x"), 0, "Done").await;
         assert_ne!(run(), before);
     }
-    site.says("hatrack op ask restart:kube --why x", 1, "ask for restart:kube.service").await;
+    host.assert_output("hatrack op ask restart:kube --why x", 1, "ask for restart:kube.service").await;
 }

@@ -1,11 +1,11 @@
 //! A NATS server with TLS and credentials, whose users have the permissions that the manual lists.
 
 use hatrack_fixtures::is_root;
-use hatrack_repair_harness::{Account, NatsServer, Site, until};
+use hatrack_repair_harness::{Account, NatsServer, TestHost, until};
 
 use crate::ledger::has_journal;
 use crate::nats::pair;
-use crate::{SIGN_ALL, site};
+use crate::{SIGN_ALL, host};
 
 /// The subjects in a column of the table, for the rows that begin with one of `users`.
 fn documented(users: &[&str], column: usize, machine: &str) -> Vec<String> {
@@ -22,10 +22,10 @@ fn documented(users: &[&str], column: usize, machine: &str) -> Vec<String> {
     patterns.flat_map(expand).collect()
 }
 
-fn admit(site: &Site, machine: &str, account: &Account, users: &[&str]) {
+fn admit(host: &TestHost, machine: &str, account: &Account, users: &[&str]) {
     let credentials = account.credentials(&documented(users, 2, machine), &documented(users, 3, machine));
-    std::fs::write(site.path("nats.creds"), credentials).unwrap();
-    site.configure("nats.credentials = 'nats.creds'");
+    std::fs::write(host.path("nats.creds"), credentials).unwrap();
+    host.configure("nats.credentials = 'nats.creds'");
 }
 
 #[tokio::test]
@@ -33,30 +33,30 @@ async fn documented_permissions_are_enough_but_do_not_protect_the_streams() {
     if !is_root("systemd") {
         return;
     }
-    let ((account, configuration), desk) = (Account::with_configuration(), site("desk").await);
+    let ((account, configuration), workstation) = (Account::with_configuration(), host("workstation").await);
     let server = NatsServer::with_tls(&configuration).await;
     let (control, gpu) = pair(&server).await;
     control.policy(&SIGN_ALL.replace("restart", "risky"));
     admit(&control, "control-1", &account, &["all", "each machine", "a keeper", "the ledger"]);
     admit(&gpu, "gpu-1", &account, &["all", "each machine"]);
-    admit(&desk, "desk", &account, &["all", "a person"]);
-    desk.configure(&format!("nats.url = '{}'", server.url()));
-    desk.says("hatrack op status --on gpu-1", 2, "no connection to the NATS server").await;
-    for site in [&control, &gpu, &desk] {
-        site.configure(&format!("nats.certificate-authority = '{}'", server.authority().display()));
+    admit(&workstation, "workstation", &account, &["all", "a person"]);
+    workstation.configure(&format!("nats.url = '{}'", server.url()));
+    workstation.assert_output("hatrack op status --on gpu-1", 2, "no connection to the NATS server").await;
+    for host in [&control, &gpu, &workstation] {
+        host.configure(&format!("nats.certificate-authority = '{}'", server.authority().display()));
     }
     let mut programs = Vec::new();
-    for (site, service) in [(&gpu, "apply"), (&control, "apply"), (&control, "keep"), (&control, "ledger")] {
-        programs.push(site.start(service).await);
+    for (host, service) in [(&gpu, "apply"), (&control, "apply"), (&control, "keep"), (&control, "ledger")] {
+        programs.push(host.start(service).await);
         programs.last().unwrap().says("reading from NATS").await;
     }
     let ask = |scope: &str, key: &str| {
         format!("hatrack op ask {scope} --why x --on gpu-1 --key {}", control.path(key).display())
     };
-    desk.says(&ask("restart:a", "ada"), 0, "ordered by ada").await;
-    admit(&desk, "desk", &account, &["all", "an asker"]);
+    workstation.assert_output(&ask("restart:a", "ada"), 0, "ordered by ada").await;
+    admit(&workstation, "workstation", &account, &["all", "an asker"]);
     for scope in ["risky:b", "risky:c"] {
-        desk.says(&ask(scope, "pod"), 0, "by the rule all").await;
+        workstation.assert_output(&ask(scope, "pod"), 0, "by the rule all").await;
     }
     has_journal(&control, "ledger.git", "gpu-1", &gpu).await;
     control.ok("hatrack-keeper check contract; hatrack-keeper check ledger").await;
@@ -89,15 +89,15 @@ async fn missing_permission_is_named_in_the_warning() {
     if !is_root("systemd") {
         return;
     }
-    let ((account, configuration), site) = (Account::with_configuration(), site("gpu-1").await);
+    let ((account, configuration), host) = (Account::with_configuration(), host("gpu-1").await);
     let server = NatsServer::with_tls(&configuration).await;
-    site.configure(&format!(
+    host.configure(&format!(
         "nats = {{ url = '{}', certificate-authority = '{}' }}",
         server.url(),
         server.authority().display()
     ));
-    admit(&site, "gpu-1", &account, &["all"]);
-    let warning = site.start("apply").await.says("failed to use NATS").await.to_string();
+    admit(&host, "gpu-1", &account, &["all"]);
+    let warning = host.start("apply").await.says("failed to use NATS").await.to_string();
     for words in ["Permissions Violation for Publish", "$JS.API.STREAM.INFO.ops-pending-home", "docs/orders.md"] {
         assert!(warning.contains(words), "{warning}");
     }

@@ -7,7 +7,7 @@ use hatrack_fixtures::is_root;
 use hatrack_repair_harness::{Shell, playbook};
 use hatrack_testbed::{Program, cached};
 
-use crate::site;
+use crate::host;
 
 const CRATES: [&str; 3] = ["radicle-cli@0.23.0", "radicle-node@0.21.1", "radicle-remote-helper@0.18.1"];
 
@@ -41,27 +41,27 @@ async fn the_ledger_is_replicated_between_two_nodes() {
     if !is_root("systemd") {
         return;
     }
-    let (programs, site) = (programs(), site("control-1").await);
-    site.ok(&format!("ln -s '{}'/* bin", programs.display())).await;
-    let (_apply, ledger) = (site.start("apply").await, site.start("ledger").await);
-    site.until("git -C ledger.git rev-parse main").await;
+    let (programs, host) = (programs(), host("control-1").await);
+    host.ok(&format!("ln -s '{}'/* bin", programs.display())).await;
+    let (_apply, ledger) = (host.start("apply").await, host.start("ledger").await);
+    host.until("git -C ledger.git rev-parse main").await;
     drop(ledger);
     let [identity, clone, init, url] = playbook("Put the ledger into Radicle");
-    site.ok(&[identity, clone, init].join("\n")).await;
-    site.configure(&format!("ledger.remote = '{}'", site.ok(&url).await));
+    host.ok(&[identity, clone, init].join("\n")).await;
+    host.configure(&format!("ledger.remote = '{}'", host.ok(&url).await));
 
-    let reader = site.with("RAD_HOME", site.path("reader"));
+    let reader = host.with("RAD_HOME", host.path("reader"));
     let did = reader.ok("RAD_PASSPHRASE= rad auth --alias reader >&2; rad self --did").await;
     let id =
-        site.ok(&format!("cd first; rad id update --title Share --description Share --allow {did} >&2; rad .")).await;
+        host.ok(&format!("cd first; rad id update --title Share --description Share --allow {did} >&2; rad .")).await;
     let address = format!("127.{}.{}.1:18776", fastrand::u8(1..), fastrand::u8(..));
-    let _nodes = (node(&site, &format!("--listen {address}")).await, node(&reader, "").await);
-    let writer = site.ok("rad node status --only nid").await;
+    let _nodes = (node(&host, &format!("--listen {address}")).await, node(&reader, "").await);
+    let writer = host.ok("rad node status --only nid").await;
     reader.ok(&format!("rad node connect {writer}@{address}; rad clone {id} copy --seed {writer}")).await;
 
-    let ledger = site.start("ledger").await;
-    site.ok("hatrack op ask restart:a --why x --key ada").await;
+    let ledger = host.start("ledger").await;
+    host.ok("hatrack op ask restart:a --why x --key ada").await;
     reader.until("git -C copy pull --ff-only; cmp copy/control-1/*.jsonl journal.jsonl").await;
-    site.says("hatrack-keeper check ledger copy && hatrack-keeper check ledger", 0, "read 3 lines").await;
+    host.assert_output("hatrack-keeper check ledger copy && hatrack-keeper check ledger", 0, "read 3 lines").await;
     assert_eq!(ledger.count("failed to push the ledger"), 0);
 }

@@ -2,7 +2,7 @@
 
 use hatrack_machine::{Machine, Payload, Phones, twenty};
 
-use super::{order, says, server, until};
+use super::{assert_output, order, server, until};
 use crate::can_run;
 
 /// Generations in the form of NixOS, of which 4 runs. 1 takes no orders, and the switch to 2 fails halfway.
@@ -50,7 +50,7 @@ async fn operations_work_without_network_and_clock_but_not_on_a_full_disk() {
     until(&machine, "test -e /var/lib/hatrack-ledger/ledger.git/refs/heads/main").await;
     machine.run("systemctl start hatrack-check-{contract,ledger}; systemctl stop hatrack-ledger").await.unwrap();
     for mode in ["contract", "ledger"] {
-        says(
+        assert_output(
             &machine,
             "busybox wget -q -O - 127.0.0.1:9472/metrics",
             0,
@@ -66,7 +66,7 @@ async fn operations_work_without_network_and_clock_but_not_on_a_full_disk() {
         .unwrap();
     let before = machine.run(number).await.unwrap();
     order(&machine, "usb-cycle:dummy_hcd.0/1", "No space left on device").await;
-    says(&machine, "hatrack-keeper check machine", 1, "disk: 0 MiB").await;
+    assert_output(&machine, "hatrack-keeper check machine", 1, "disk: 0 MiB").await;
     assert_eq!(machine.run(number).await.unwrap(), before);
     machine.run("rm /var/lib/hatrack-apply/filler").await.unwrap();
     order(&machine, "rollback:9", "there is no generation 9").await;
@@ -78,16 +78,16 @@ async fn rollback(machine: &Machine) {
     order(machine, "rollback:4", "runs already").await;
     order(machine, "rollback:1", "takes no orders").await;
     order(machine, "rollback:2", "was taken back").await;
-    says(machine, current, 0, "system-4\nsystem-4-link").await;
+    assert_output(machine, current, 0, "system-4\nsystem-4-link").await;
     let locked =
         "mkdir /run/nixos && flock /run/nixos/switch-to-configuration.lock hatrack op ask rollback:3 --why test";
-    says(machine, locked, 1, "a switch runs").await;
+    assert_output(machine, locked, 1, "a switch runs").await;
     order(machine, "rollback:3", "Done").await;
-    says(machine, current, 0, "system-3\nsystem-3-link").await;
+    assert_output(machine, current, 0, "system-3\nsystem-3-link").await;
     // The owner's way, as a service.
-    says(machine, "hatrack-trial rollback 9", 75, "there is no generation 9").await;
-    says(machine, "hatrack-trial rollback 4", 0, "rolled back to /nix/store/system-4").await;
-    says(machine, current, 0, "system-4\nsystem-4-link").await;
+    assert_output(machine, "hatrack-trial rollback 9", 75, "there is no generation 9").await;
+    assert_output(machine, "hatrack-trial rollback 4", 0, "rolled back to /nix/store/system-4").await;
+    assert_output(machine, current, 0, "system-4\nsystem-4-link").await;
 }
 
 /// The clock falls years behind between the signature and the machine. This ssh goes nowhere: it sets the clock before the second call.
@@ -97,8 +97,14 @@ async fn wrong_clock(machine: &Machine) {
     machine.run(&format!("echo '{ssh}' >/root/ssh && chmod +x /root/ssh && systemctl start k3s")).await.unwrap();
     let ask =
         "PATH=/root:$PATH hatrack op ask restart:k3s.service --why test --key /root/key --on control-1 --ssh here";
-    let output = says(machine, ask, 1, "ordered by keeper-control-1: k3s.service did not stay active").await;
-    says(machine, "hatrack op log -n 1", 0, "2020-01-01").await;
+    let output = assert_output(machine, ask, 1, "ordered by keeper-control-1: k3s.service did not stay active").await;
+    assert_output(machine, "hatrack op log -n 1", 0, "2020-01-01").await;
     // The command of the hint.
-    says(machine, &format!("journalctl --sync; {}", output.split('`').nth(1).unwrap()), 0, "did not stay active").await;
+    assert_output(
+        machine,
+        &format!("journalctl --sync; {}", output.split('`').nth(1).unwrap()),
+        0,
+        "did not stay active",
+    )
+    .await;
 }

@@ -3,7 +3,7 @@
 use hatrack_machine::{AgentFiles, Machine, Payload};
 use hatrack_testbed::kubectl;
 
-use super::{order, says, server, until};
+use super::{assert_output, order, server, until};
 use crate::can_run;
 use crate::cluster::Cluster;
 
@@ -73,7 +73,8 @@ async fn firstaid_brings_back_a_hung_k3s_and_a_persona_can_only_ask() {
     // The second command joins the run that the timer has started.
     machine.run("systemctl stop hatrack-wake-firstaid.timer && systemctl start hatrack-wake-firstaid").await.unwrap();
     let report =
-        says(&machine, "cat /var/lib/hatrack-persona-firstaid/reports/*/report.md", 0, "by the rule firstaid").await;
+        assert_output(&machine, "cat /var/lib/hatrack-persona-firstaid/reports/*/report.md", 0, "by the rule firstaid")
+            .await;
     assert!(report.contains("Done after"), "{report}");
     until(&machine, "hatrack-keeper check machine").await;
 
@@ -104,7 +105,7 @@ async fn sandbox(machine: &Machine) {
     assert!(!report.contains("hunter2") && !report.contains("this is incomplete"), "{report}");
 
     let silent = ": >/etc/otto; systemctl start hatrack-persona-otto; journalctl --sync; journalctl -t hatrack-persona";
-    says(machine, silent, 0, "neither a report nor a request").await;
+    assert_output(machine, silent, 0, "neither a report nor a request").await;
     machine.run("date +%s >>/var/lib/hatrack-wake-otto/runs && systemctl start hatrack-wake-otto").await.unwrap();
     let runs = machine.run("ls /var/lib/hatrack-persona-otto/reports").await.unwrap();
     assert_eq!(runs.lines().count(), 2, "runsPerDay");
@@ -122,9 +123,26 @@ async fn polkit(machine: &Machine) {
         let answer = machine.try_run(&by(user, command)).await.unwrap();
         assert!(answer.output.contains("Interactive authentication required"), "{user}, {command}: {answer:?}");
     }
-    says(machine, &by("hatrack-apply", "systemd-run --unit hatrack-op-restart@a.service true"), 1, "Failed to start")
-        .await;
-    says(machine, &by("persona-otto", "cat /run/credentials/hatrack-keeper.service/key"), 1, "Permission denied").await;
+    assert_output(
+        machine,
+        &by("hatrack-apply", "systemd-run --unit hatrack-op-restart@a.service true"),
+        1,
+        "Failed to start",
+    )
+    .await;
+    assert_output(
+        machine,
+        &by("persona-otto", "cat /run/credentials/hatrack-keeper.service/key"),
+        1,
+        "Permission denied",
+    )
+    .await;
     machine.run(&by("hatrack-apply", "systemctl start hatrack-op-restart@dbus.service")).await.unwrap();
-    says(machine, "systemctl show -P StatusText hatrack-op-restart@dbus.service", 0, "takes only: k3s.service").await;
+    assert_output(
+        machine,
+        "systemctl show -P StatusText hatrack-op-restart@dbus.service",
+        0,
+        "takes only: k3s.service",
+    )
+    .await;
 }

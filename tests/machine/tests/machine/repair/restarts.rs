@@ -3,7 +3,7 @@
 use hatrack_machine::Payload;
 use hatrack_repair_harness::playbook;
 
-use super::{order, says, server, until};
+use super::{assert_output, order, server, until};
 use crate::can_run;
 
 #[tokio::test]
@@ -34,7 +34,7 @@ async fn a_stop_ends_everything_and_outlasts_a_power_cut() {
     machine.power_on().await.unwrap();
 
     until(&machine, "systemctl is-active hatrack-apply").await;
-    let lines = says(&machine, &log, 0, "the machine went down meanwhile").await;
+    let lines = assert_output(&machine, &log, 0, "the machine went down meanwhile").await;
     let events: Vec<_> = lines.lines().filter_map(|line| line.split_whitespace().nth(1)).collect();
     assert_eq!(events, ["EVENT", "Up", "Started", "Interrupted", "Up", "Stopped"]);
     order(&machine, "drain:a", "operations are stopped").await;
@@ -51,8 +51,8 @@ async fn a_stop_ends_everything_and_outlasts_a_power_cut() {
     // Without its timer, the trial does not keep repair out.
     machine.run("systemctl stop hatrack-trial-timer-1").await.unwrap();
     let alone = "ARGUMENTS=now OTHER_SERVERS=https://127.0.0.1:6443 /nix/store/hatrack-operation/bin/* /nix/store/hatrack-op-reboot.sh now";
-    says(&machine, alone, 75, "no other server is ready").await;
+    assert_output(&machine, alone, 75, "no other server is ready").await;
     machine.reboot_by("hatrack op ask reboot:now --why test --no-wait").await.unwrap();
     until(&machine, "systemctl is-active hatrack-apply").await;
-    says(&machine, "hatrack op log -n 2 | grep Done", 0, "the machine has booted").await;
+    assert_output(&machine, "hatrack op log -n 2 | grep Done", 0, "the machine has booted").await;
 }

@@ -15,24 +15,24 @@ use crate::{REPOSITORY, Shell};
 ///
 /// Its operations `restart` and `risky`, which is disruptive, run `operation.sh`. The folder has the keys `ada` of a person, `keeper`, and
 /// `pod` of an asker. `otto COMMAND` runs `hatrack COMMAND` as a persona.
-pub struct Site {
+pub struct TestHost {
     /// Its systemd.
     pub manager: Manager,
     shell: Shell,
     folder: TempDir,
 }
 
-impl Site {
+impl TestHost {
     /// A machine on which none of hatrack's services runs yet. `programs` are `hatrack` and `hatrack-keeper`.
     pub async fn new(name: &str, programs: [&Path; 2]) -> Self {
         let folder = tempfile::Builder::new().prefix("hatrack-host").tempdir().unwrap();
         let shell = Shell::new(folder.path()).with("HATRACK_OPS_CONFIG", folder.path().join("ops.toml"));
         let shell = shell.with("MACHINE_LOCK", folder.path().join("lock"));
-        let site = Self { manager: Manager::start().await, shell, folder };
+        let host = Self { manager: Manager::start().await, shell, folder };
         for (name, program) in ["hatrack", "hatrack-keeper"].into_iter().zip(programs) {
-            symlink(program.canonicalize().unwrap(), site.path("bin").join(name)).unwrap();
+            symlink(program.canonicalize().unwrap(), host.path("bin").join(name)).unwrap();
         }
-        let (at, bus) = (site.folder.path().display(), site.manager.bus());
+        let (at, bus) = (host.folder.path().display(), host.manager.bus());
         for (name, command) in [
             // The programs may lie where only root can look.
             ("otto", "setpriv --reuid nobody --inh-caps +dac_override --ambient-caps +dac_override hatrack"),
@@ -41,12 +41,12 @@ impl Site {
                 &format!("env DBUS_SESSION_BUS_ADDRESS={bus} SYSTEMCTL_FORCE_BUS=1 /usr/bin/systemctl --user"),
             ),
         ] {
-            site.script(name, &format!("exec {command} \"$@\"")).await;
+            host.script(name, &format!("exec {command} \"$@\"")).await;
         }
-        site.ok("touch ops.toml starts").await;
-        site.ok("for key in ada keeper pod; do ssh-keygen -q -t ed25519 -N '' -f $key; done").await;
-        let [ada, keeper, pod] = ["ada", "keeper", "pod"].map(|key| site.public_key(key));
-        site.configure(&format!(
+        host.ok("touch ops.toml starts").await;
+        host.ok("for key in ada keeper pod; do ssh-keygen -q -t ed25519 -N '' -f $key; done").await;
+        let [ada, keeper, pod] = ["ada", "keeper", "pod"].map(|key| host.public_key(key));
+        host.configure(&format!(
             "workspace = 'home'
              machine = '{name}'
              signers.ada = {{ key = '{ada}', scopes = ['restart:*', 'risky:*'] }}
@@ -64,11 +64,16 @@ impl Site {
              bus = '{bus}'
              listen = '127.0.0.1:0'"
         ));
-        site.policy("");
+        host.policy("");
         for name in ["restart", "risky"] {
-            site.operation(name, "usb-cycle", "tests/support/repair-harness/src/operation.sh", &format!("SITE={at}"));
+            host.operation(
+                name,
+                "usb-cycle",
+                "tests/support/repair-harness/src/operation.sh",
+                &format!("TEST_HOST={at}"),
+            );
         }
-        site
+        host
     }
 
     /// Enables an operation: the unit that the flake renders for `like`, with a script of the repository and further variables.
@@ -139,7 +144,7 @@ fn merge(table: &mut Table, more: Table) {
     }
 }
 
-impl Deref for Site {
+impl Deref for TestHost {
     type Target = Shell;
 
     fn deref(&self) -> &Shell {

@@ -12,19 +12,19 @@ use crate::{Lan, Run};
 const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../..");
 
 /// Programs run in its folder, which is also their home. They know no cluster unless it has a file `kubeconfig`.
-pub struct Desk {
+pub struct Deployer {
     folder: TempDir,
     fleet: PathBuf,
 }
 
-impl Desk {
+impl Deployer {
     /// `fleet` is the program `hatrack-fleet`.
     pub fn new(fleet: impl Into<PathBuf>) -> Self {
-        let desk = Self { folder: TempDir::new().unwrap(), fleet: fleet.into() };
-        desk.write("flake.nix", "");
-        desk.write("facts/all", "{}");
-        desk.stand_in("nix", include_str!("../scripts/nix"));
-        desk
+        let deployer = Self { folder: TempDir::new().unwrap(), fleet: fleet.into() };
+        deployer.write("flake.nix", "");
+        deployer.write("facts/all", "{}");
+        deployer.stand_in("nix", include_str!("../scripts/nix"));
+        deployer
     }
 
     /// A file of hatrack's repository.
@@ -114,7 +114,7 @@ impl Desk {
 
     /// The same on a network.
     pub fn fleet_on(&self, lan: &Lan, words: &str) -> Run {
-        let mut command = self.here(lan.on_desk(&self.fleet));
+        let mut command = self.here(lan.on_deployer(&self.fleet));
         command.args(words.split(' '));
         Run::start(command)
     }

@@ -5,21 +5,21 @@ use std::ops::Deref;
 
 use hatrack_testbed::Program;
 
-use crate::{Shell, Site};
+use crate::{Shell, TestHost};
 
-/// A shell with `hatrack` and an empty ssh-agent, and without a configuration. Its `ssh` logs in to one site whatever the destination: it
+/// A shell with `hatrack` and an empty ssh-agent, and without a configuration. Its `ssh` logs in to one host whatever the destination: it
 /// starts an sshd on a pipe.
-pub struct Desk {
+pub struct Workstation {
     shell: Shell,
     _agent: Program,
 }
 
-impl Desk {
-    /// A desk in the site's folder `desk`.
-    pub async fn of(site: &Site) -> Self {
-        let home = site.path("desk");
+impl Workstation {
+    /// A workstation in the host's folder `workstation`.
+    pub async fn of(host: &TestHost) -> Self {
+        let home = host.path("workstation");
         let shell = Shell::new(&home).with("SSH_AUTH_SOCK", home.join("agent"));
-        let (at, variable) = (home.display(), |name| site.variables[name].display());
+        let (at, variable) = (home.display(), |name| host.variables[name].display());
         let server = format!(
             "HostKey {at}/host\nAuthorizedKeysFile {at}/login.pub\nStrictModes no\nPermitUserRC no\nUsePAM yes\n\
              ForceCommand env 'PATH={}' HATRACK_OPS_CONFIG={} sh -c \"$SSH_ORIGINAL_COMMAND\"\nSetEnv HOME={at}\n",
@@ -41,7 +41,7 @@ impl Desk {
     }
 }
 
-impl Deref for Desk {
+impl Deref for Workstation {
     type Target = Shell;
 
     fn deref(&self) -> &Shell {
