@@ -112,7 +112,7 @@ enum LaneStop {
 }
 
 /// The result of a plan.
-enum Outcome {
+enum PassOutcome {
     /// All possible actions were carried out: their number, and when something is due.
     Done(usize, Option<Moment>),
     /// The world has changed: decide again.
@@ -157,16 +157,16 @@ impl Decider {
                 (state.revision, state.world.clone(), (!state.is_synced()).then(|| state.listed_kinds()))
             };
             match self.decide_and_act(world, partial).await {
-                Ok(Outcome::Done(acted, wake_at)) => {
+                Ok(PassOutcome::Done(acted, wake_at)) => {
                     conflicts = 0;
                     self.succeeded();
                     if acted == 0 && partial.is_none() {
                         self.wait(decided, wake_at).await;
                     }
                 }
-                Ok(Outcome::Conflict) if conflicts < MAX_CONFLICTS => conflicts += 1,
+                Ok(PassOutcome::Conflict) if conflicts < MAX_CONFLICTS => conflicts += 1,
                 // The task is aborted in a moment, unless the Lease is renewed after all.
-                Ok(Outcome::Conflict | Outcome::NotLeading) => sleep(self.backoff.next_delay()).await,
+                Ok(PassOutcome::Conflict | PassOutcome::NotLeading) => sleep(self.backoff.next_delay()).await,
                 Err(failure) => {
                     self.failures.log("failed to carry out a decision", &*failure, None);
                     self.progress.send_replace(Progress { failure: Some(chain(&*failure)) });
@@ -201,7 +201,7 @@ impl Decider {
         &mut self,
         world: World,
         partial: Option<Listed>,
-    ) -> Result<Outcome, Box<dyn std::error::Error + Send + Sync>> {
+    ) -> Result<PassOutcome, Box<dyn std::error::Error + Send + Sync>> {
         let now = now();
         let actor = self.actor.for_world(world.clone());
         let began = since_boot();
@@ -232,7 +232,7 @@ impl Decider {
                 state.world.leave_open(action);
             }
         });
-        Ok(Outcome::Done(acted, wake_at))
+        Ok(PassOutcome::Done(acted, wake_at))
     }
 
     /// Carries out the actions of a lane in order.
@@ -273,14 +273,14 @@ impl Decider {
     }
 
     /// Returns what the stopped lanes mean for the plan; `None` if it continues.
-    fn handle_stops(&mut self, stops: Vec<LaneStop>) -> Result<Option<Outcome>, ApiError> {
+    fn handle_stops(&mut self, stops: Vec<LaneStop>) -> Result<Option<PassOutcome>, ApiError> {
         let mut outcome = None;
         let mut failed = None;
         for stop in stops {
             match stop {
-                LaneStop::NotLeading => return Ok(Some(Outcome::NotLeading)),
+                LaneStop::NotLeading => return Ok(Some(PassOutcome::NotLeading)),
                 LaneStop::Conflict(subject) => {
-                    outcome = Some(Outcome::Conflict);
+                    outcome = Some(PassOutcome::Conflict);
                     if let Some(subject) = subject {
                         self.count_failure(subject, "the object changed before each write");
                     }
@@ -289,7 +289,7 @@ impl Decider {
                     let why = "the API server failed on each write of the object";
                     let subject = subject.filter(|_| failure.reason() == Reason::Server);
                     if subject.is_some_and(|subject| self.count_failure(subject, why)) {
-                        outcome = Some(Outcome::Conflict);
+                        outcome = Some(PassOutcome::Conflict);
                     } else {
                         failed = Some(failure);
                     }
@@ -302,7 +302,7 @@ impl Decider {
                         "the API server rejects a write: skipping the object for a while"
                     );
                     if self.skip(subject) {
-                        outcome = Some(Outcome::Conflict);
+                        outcome = Some(PassOutcome::Conflict);
                     }
                 }
             }

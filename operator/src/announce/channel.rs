@@ -14,8 +14,11 @@ pub trait Channel: Send {
     fn is_enabled(&self, targets: &Targets) -> bool;
 
     /// Announces a record, which may have been announced before.
-    fn announce(&mut self, swap: &HatSwap, targets: &Targets)
-    -> impl Future<Output = Result<Outcome, BoxError>> + Send;
+    fn announce(
+        &mut self,
+        swap: &HatSwap,
+        targets: &Targets,
+    ) -> impl Future<Output = Result<AnnounceOutcome, BoxError>> + Send;
 }
 
 /// Why a record was not announced. It is tried again.
@@ -23,7 +26,7 @@ pub type BoxError = Box<dyn Error + Send + Sync>;
 
 /// The result of an announcement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Outcome {
+pub enum AnnounceOutcome {
     Announced,
     /// The record was announced before.
     Duplicate,
@@ -31,7 +34,7 @@ pub enum Outcome {
     NoRecipient,
 }
 
-impl Outcome {
+impl AnnounceOutcome {
     /// The label in metrics.
     pub const fn as_str(self) -> &'static str {
         match self {

@@ -12,7 +12,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta};
 use kube::api::PostParams;
 use kube::{Api, Client, Resource};
 
-use super::channel::{BoxError, Channel, Outcome};
+use super::channel::{AnnounceOutcome, BoxError, Channel};
 use crate::api_error::{ApiError, Reason, with_timeout};
 use crate::config::Config;
 
@@ -59,18 +59,18 @@ impl Channel for Events {
         targets.events
     }
 
-    async fn announce(&mut self, swap: &HatSwap, _: &Targets) -> Result<Outcome, BoxError> {
-        let Some(binding) = &swap.spec.binding_ref else { return Ok(Outcome::NoRecipient) };
+    async fn announce(&mut self, swap: &HatSwap, _: &Targets) -> Result<AnnounceOutcome, BoxError> {
+        let Some(binding) = &swap.spec.binding_ref else { return Ok(AnnounceOutcome::NoRecipient) };
         let event = event(swap, binding, &self.instance);
         let events: Api<Event> = Api::namespaced(self.client.clone(), &binding.namespace);
         match with_timeout(self.timeout, events.create(&PostParams::default(), &event)).await {
-            Ok(_) => Ok(Outcome::Announced),
-            Err(failure) if failure.reason() == Reason::AlreadyExists => Ok(Outcome::Duplicate),
-            Err(failure) if has_no_recipient(&failure) => Ok(Outcome::NoRecipient),
+            Ok(_) => Ok(AnnounceOutcome::Announced),
+            Err(failure) if failure.reason() == Reason::AlreadyExists => Ok(AnnounceOutcome::Duplicate),
+            Err(failure) if has_no_recipient(&failure) => Ok(AnnounceOutcome::NoRecipient),
             Err(failure) if is_namespace_refusal(&failure) && self.is_given_up(swap) => {
                 let namespace = &binding.namespace;
                 tracing::warn!(error = chain(&failure), namespace, "skipped an Event: its namespace rejects it");
-                Ok(Outcome::NoRecipient)
+                Ok(AnnounceOutcome::NoRecipient)
             }
             Err(failure) => Err(Box::new(failure)),
         }

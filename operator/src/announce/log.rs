@@ -3,7 +3,7 @@
 use hatrack_api::HatSwap;
 use hatrack_hats::ticks::{LOG_MESSAGE, Targets, Tick};
 
-use super::channel::{BoxError, Channel, Outcome};
+use super::channel::{AnnounceOutcome, BoxError, Channel};
 
 /// The operator's log.
 pub struct Log;
@@ -15,7 +15,7 @@ impl Channel for Log {
         targets.log
     }
 
-    async fn announce(&mut self, swap: &HatSwap, _: &Targets) -> Result<Outcome, BoxError> {
+    async fn announce(&mut self, swap: &HatSwap, _: &Targets) -> Result<AnnounceOutcome, BoxError> {
         let Tick { hat, wearer, event, reason, throttle, occurred_at, binding } = Tick::of(swap);
         tracing::info!(
             hat,
@@ -27,6 +27,6 @@ impl Channel for Log {
             binding,
             "{LOG_MESSAGE}"
         );
-        Ok(Outcome::Announced)
+        Ok(AnnounceOutcome::Announced)
     }
 }

@@ -25,7 +25,7 @@ use serde_json::json;
 use time::OffsetDateTime;
 use tokio::time::{Instant, timeout};
 
-use super::channel::{BoxError, Channel, Outcome};
+use super::channel::{AnnounceOutcome, BoxError, Channel};
 use crate::config::{self, Config};
 
 /// Limit of how far the server's clock may be behind ours.
@@ -120,7 +120,7 @@ impl Nats {
         Ok(Connection { client, subject: subject.to_owned(), timeout, delivery })
     }
 
-    async fn publish(&mut self, swap: &HatSwap, subject: &str) -> Result<Outcome, NatsError> {
+    async fn publish(&mut self, swap: &HatSwap, subject: &str) -> Result<AnnounceOutcome, NatsError> {
         // A connection that fails is dropped.
         let mut connection = match self.connection.take().filter(|connection| connection.subject == subject) {
             Some(connection) => connection,
@@ -139,7 +139,7 @@ impl Channel for Nats {
         true
     }
 
-    async fn announce(&mut self, swap: &HatSwap, targets: &Targets) -> Result<Outcome, BoxError> {
+    async fn announce(&mut self, swap: &HatSwap, targets: &Targets) -> Result<AnnounceOutcome, BoxError> {
         Ok(self.publish(swap, &targets.nats_subject).await?)
     }
 }
@@ -160,19 +160,19 @@ enum Delivery {
 }
 
 impl Connection {
-    async fn publish(&mut self, swap: &HatSwap) -> Result<Outcome, NatsError> {
+    async fn publish(&mut self, swap: &HatSwap) -> Result<AnnounceOutcome, NatsError> {
         let id = message_id(swap);
         let mut headers = HeaderMap::new();
         headers.insert(NATS_MESSAGE_ID, id);
         let payload = serde_json::to_vec(&Tick::of(swap))?.into();
         let subject = self.subject.clone();
         match &mut self.delivery {
-            Delivery::Stream { holds, .. } if holds.contains(id) => Ok(Outcome::Duplicate),
+            Delivery::Stream { holds, .. } if holds.contains(id) => Ok(AnnounceOutcome::Duplicate),
             Delivery::Stream { context, .. } => {
                 let sent = async { context.publish_with_headers(subject, headers, payload).await?.await };
                 let stored =
                     with_timeout(self.timeout, sent).await?.map_err(|error| NatsError::Publish(error.into()))?;
-                Ok(if stored.duplicate { Outcome::Duplicate } else { Outcome::Announced })
+                Ok(if stored.duplicate { AnnounceOutcome::Duplicate } else { AnnounceOutcome::Announced })
             }
             Delivery::Core { inbox, echoes } => {
                 let sent = async {
@@ -181,7 +181,7 @@ impl Connection {
                 };
                 with_timeout(self.timeout, sent).await?.map_err(|error| NatsError::Publish(error.into()))?;
                 let echo = with_timeout(self.timeout, echoes.next()).await?;
-                echo.map(|_| Outcome::Announced).ok_or(NatsError::Timeout(self.timeout))
+                echo.map(|_| AnnounceOutcome::Announced).ok_or(NatsError::Timeout(self.timeout))
             }
         }
     }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use hatrack_api::Proposal;
 use hatrack_hats::World;
-use hatrack_society::gate::{Action, Case, FORGERY_REFUSED, Gate, forgery};
+use hatrack_society::gate::{Action, CANARY_REFUSED, Gate, ProposalSummary, canary};
 use jiff::Timestamp;
 use kube::Api;
 use serde_json::json;
@@ -28,23 +28,23 @@ impl Proposals {
 
 impl Reconciler for Proposals {
     type Kind = Proposal;
-    type Entry = Case;
+    type Entry = ProposalSummary;
 
-    fn entry(proposal: Proposal) -> Case {
+    fn entry(proposal: Proposal) -> ProposalSummary {
         proposal.into()
     }
 
     /// Each new proposal and each review changes a status, so the admission policy is tested after each of them.
-    async fn plan(&self, cases: &[&Case], world: &World, now: Timestamp) -> Result<Plan, ApiError> {
+    async fn plan(&self, summaries: &[&ProposalSummary], world: &World, now: Timestamp) -> Result<Plan, ApiError> {
         let Some(policy) = world.policy() else { return Ok(Plan::new()) };
         let gate = Gate { policy: &policy.spec, has_admission: true, now, without: None };
-        let mut actions = gate.decide(cases);
-        if !actions.is_empty() && !canary::is_refused(&self.canary, &forgery(), FORGERY_REFUSED, self.timeout).await? {
+        let mut actions = gate.decide(summaries);
+        if !actions.is_empty() && !canary::is_refused(&self.canary, &canary(), CANARY_REFUSED, self.timeout).await? {
             tracing::error!(
                 hint = "run `hatrack manifests agents/policies | kubectl apply -f -`",
                 "the admission policy of proposals is missing: rejecting all open ones"
             );
-            actions = Gate { has_admission: false, ..gate }.decide(cases);
+            actions = Gate { has_admission: false, ..gate }.decide(summaries);
         }
         let write = |action| match action {
             Action::SetStatus(status) => Write::Status(json!(status)),

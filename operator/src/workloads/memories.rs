@@ -3,7 +3,7 @@
 use hatrack_api::Agent;
 use hatrack_api::memory::{Memory, MemoryPhase};
 use hatrack_service::log::chain;
-use hatrack_society::memory::{Found, claim, decide};
+use hatrack_society::memory::{Existing, claim, decide};
 use hatrack_society::status_message;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
@@ -19,7 +19,7 @@ pub async fn reconcile(writer: &Writer, namespace: &str, name: &str) -> Result<(
     let Some(memory) = memory.filter(|memory| memory.metadata.deletion_timestamp.is_none()) else { return Ok(()) };
     let existing = writer.get_rest::<PersistentVolumeClaim>(namespace, name).await?;
     let owner = writer.get::<Agent>(namespace, &memory.spec.owner).await?;
-    let found = Found { owner: owner.is_some(), claim: existing.as_ref().is_some_and(is_ours) };
+    let found = Existing { owner: owner.is_some(), claim: existing.as_ref().is_some_and(is_ours) };
     let mut status = decide(&memory, found, Timestamp::now());
     let written = match status.phase {
         MemoryPhase::Pending => Ok(()),
