@@ -1,9 +1,18 @@
 #!/usr/bin/env bash
 # Creates the keys and secrets of a cluster, encrypted for those who may read them. It keeps existing ones: run it again after you add a
 # host or a person.
-#
-#   hatrack-init [--trust-domain NAME]    NAME in the SPIFFE ids of the cluster, spiffe://NAME/... [default: the name of the folder]
 set -euo pipefail
+
+usage() {
+  cat <<'USAGE'
+Usage: nix run .#init -- [--trust-domain NAME]
+
+Creates the keys and secrets of the cluster in the current folder, encrypted for those who may read them, and the limits of hats. It keeps
+existing ones: run it again after you add a host or a person.
+
+  --trust-domain NAME    NAME in the SPIFFE ids of the cluster, spiffe://NAME/... [default: the name of the folder]
+USAGE
+}
 
 say() { printf '%s\n' "$*" >&2; }
 
@@ -16,8 +25,9 @@ fail() {
 domain=$(basename "$PWD" | tr '[:upper:]' '[:lower:]' | tr --complement --delete 'a-z0-9._\n-')
 case $#,${1-} in
 0,) ;;
+1,--help | 1,-h) usage && exit 0 ;;
 2,--trust-domain) domain=$2 ;;
-*) fail "the only option is --trust-domain NAME" "see \`hatrack init --help\`" ;;
+*) fail "the only option is --trust-domain NAME" "see \`nix run .#init -- --help\`" ;;
 esac
 [[ $domain =~ ^[a-z0-9._-]+$ ]] ||
   fail "\`$domain\` cannot be a trust domain" "use lower-case letters, digits, dots and dashes: --trust-domain home.example"
