@@ -67,7 +67,9 @@ in
       mkOption {
         type = types.nullOr (types.ints.between 0 256);
         default = null;
-        description = "Expected number of usable ${kind}. If there are fewer, the condition `AsExpected` of the node is false.";
+        description = "Expected number of usable ${
+          if kind == "gpus" then "GPUs" else kind
+        }. If there are fewer, the condition `AsExpected` of the node is false.";
       }
     );
 

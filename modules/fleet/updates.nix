@@ -61,7 +61,7 @@ in
     arguments = mkOption {
       type = types.listOf types.str;
       default = [ ];
-      example = [ "--at-once=4" ];
+      example = [ "--max-unavailable=4" ];
       description = "Further arguments of `nix run .#update`.";
     };
 

@@ -73,7 +73,7 @@ in
       type = types.listOf ipAddress;
       default = [ ];
       example = [ "10.0.0.254" ];
-      description = "DNS servers.";
+      description = "Addresses of the DNS servers.";
     };
   };
 

@@ -38,7 +38,7 @@ in
         "agent"
       ];
       default = "agent";
-      description = "Whether the machine runs the control plane.";
+      description = "A `server` runs the control plane of Kubernetes, and an `agent` only pods.";
     };
 
     founderAddress = mkOption {

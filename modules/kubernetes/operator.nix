@@ -59,7 +59,7 @@ in
       example = {
         nats.url = "nats://10.0.0.1:4222";
       };
-      description = "Settings in `/etc/hatrack/operator.toml`.";
+      description = "Further settings in `/etc/hatrack/operator.toml`.";
     };
   };
 

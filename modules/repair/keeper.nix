@@ -48,12 +48,12 @@ in
           options = {
             key = mkOption {
               type = ops.types.key;
-              description = "Public key.";
+              description = "Public key with which the asker signs its requests.";
             };
             spiffeID = mkOption {
               type = types.nullOr types.str;
               default = null;
-              description = "Its identity as a wearer of hats.";
+              description = "SPIFFE id with which it wears hats, for rules of the keeper with `while = \"hat:NAME\"`.";
             };
           };
         }

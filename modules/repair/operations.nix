@@ -22,7 +22,9 @@ let
     mkOption { inherit type default description; };
   operation.options = {
     enable = lib.mkEnableOption "this operation";
-    arguments = option (types.listOf ops.types.glob) [ ] "The arguments that it takes.";
+    arguments =
+      option (types.listOf ops.types.glob) [ ]
+        "Patterns of the arguments that the operation takes.";
     script = mkOption {
       type = types.str;
       description = "Bash that root runs, with the argument as `$1`. It can call `skip`, `fail`, `say` and `within`, and define `undo`.";
@@ -30,8 +32,10 @@ let
     path = option (types.listOf types.package) [ ] "Programs for the script.";
     environment = option (types.attrsOf types.str) { } "Variables for the script.";
     limit = {
-      count = option types.ints.positive 3 "How often signers can start it within `per`.";
-      per = option (types.strMatching "[1-9][0-9]*[smh]") "1h" "A period of the machine's running time.";
+      count = option types.ints.positive 3 "How often signers can start the operation within `per`.";
+      per =
+        option (types.strMatching "[1-9][0-9]*[smh]") "1h"
+          "Period of `count`. Only time in which the machine runs counts.";
     };
     timeout = option types.str "15min" "Time after which it is stopped and has failed.";
     reboots = option types.bool false "Whether the next boot is its success.";
@@ -155,7 +159,7 @@ in
         arguments = [ "k3s.service" ];
       };
     };
-    description = "What can be ordered on this machine. restart, reboot, rollback, drain, uncordon, usb-cycle and token are defined, and off.";
+    description = "The operations that can be ordered on this machine. `restart`, `reboot`, `rollback`, `drain`, `uncordon`, `usb-cycle` and `token` are defined, and off.";
   };
 
   config = lib.mkIf cfg.enable {

@@ -79,7 +79,7 @@ in
           options = {
             key = mkOption {
               type = ops.types.key;
-              description = "Public key.";
+              description = "Public key with which the signer signs its orders.";
             };
             scopes = mkOption {
               type = types.listOf ops.types.scope;

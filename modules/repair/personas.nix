@@ -41,7 +41,7 @@ let
     task =
       option types.lines
         "Find out what is wrong with this machine, and ask for an operation if one would help."
-        "What it is told to do.";
+        "The task that the command gets on standard input, with the findings.";
     wake =
       option types.str "5m"
         "Time between two looks at the machine. It runs only if `hatrack-keeper check machine` finds something.";
@@ -67,10 +67,12 @@ let
     addresses =
       option (types.listOf types.str) [ ]
         "Addresses in private networks that it may reach, such as a name server or a model of your own.";
-    runtime = option types.str "15min" "Longest time of a run.";
-    memory = option types.str "4G" "Most memory of a run.";
-    runsPerDay = option types.ints.positive 12 "Most runs within 24 hours.";
-    spiffeID = option (types.nullOr types.str) null "Its identity as a wearer of hats.";
+    runtime = option types.str "15min" "Longest time of a run, as systemd writes it.";
+    memory = option types.str "4G" "Memory limit of a run, as systemd writes it.";
+    runsPerDay = option types.ints.positive 12 "Maximum number of runs within 24 hours.";
+    spiffeID =
+      option (types.nullOr types.str) null
+        "SPIFFE id with which it wears hats, for rules of the keeper with `while = \"hat:NAME\"`.";
   };
 
   script =

@@ -50,17 +50,22 @@ let
         template = import ./template.nix self;
       };
 
-  # Compares the texts of the hosts with ./texts, without building the packages that they name.
+  # Compares the texts of the hosts with ./texts, without building the packages that they name, and the options with their page.
   texts =
     pkgs.runCommand "hatrack-texts"
       {
         nativeBuildInputs = [ pkgs.jq ];
         texts = builtins.unsafeDiscardStringContext (builtins.toJSON (import ./texts.nix self));
-        passAsFile = [ "texts" ];
+        options = import ./options.nix self;
+        passAsFile = [
+          "options"
+          "texts"
+        ];
       }
       ''
         bash ${./write-texts} "$textsPath" texts
         diff --recursive --unified ${./texts} texts
+        diff --unified ${../../docs/reference/options.md} "$optionsPath"
         touch $out
       '';
 in
