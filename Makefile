@@ -1,7 +1,7 @@
 # The commands that everybody shares.
 
 SUITES = lint unit sources servers scripts released pods restore machines aarch64 nix boot ignored
-.PHONY: try check test test-all $(SUITES) crates bench pictures package setup rust
+.PHONY: try check test test-all $(SUITES) crates bench pictures reference package setup rust
 .DEFAULT_GOAL := try
 # Only the command line sets it: other builds leave it in the environment.
 ARCH =
@@ -35,6 +35,10 @@ bench: rust setup
 # The pictures of docs/pictures.md.
 pictures: rust
 	HATRACK_RECORD=1 cargo test --workspace --bin hatrack --test golden the_manual_shows_the
+
+# The pages of docs/reference, except options.md, which `UPDATE=1 tests/nix/run hosts` writes.
+reference: rust
+	HATRACK_RECORD=1 cargo test --workspace --no-fail-fast --bins --test reference _page_is_current
 
 # The Debian package of agent and command line. ARCH=arm64 cross-builds it, for a Raspberry Pi.
 package: FOREIGN = $(filter-out $(shell dpkg --print-architecture),$(ARCH))

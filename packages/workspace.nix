@@ -37,9 +37,12 @@ let
       # Tests compare the code with these pages.
       (fileset.difference ../docs (
         fileset.unions [
-          ../docs/enrollment.md
           ../docs/personas.md
           ../docs/pictures.md
+          # Without the pages that follow from the modules and the scripts.
+          (fileset.difference ../docs/reference (
+            fileset.union ../docs/reference/apps.md ../docs/reference/options.md
+          ))
           ../docs/top.svg
           ../docs/transitions.md
         ]

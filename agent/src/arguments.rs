@@ -76,16 +76,16 @@ pub struct Run {
     /// Name of the ClusterNode
     #[arg(long, env = "HATRACK_NAME")]
     name: Option<String>,
-    /// Class of the machine
+    /// Class of the machine: control-plane, gpu-worker, phone-orchestrator, pi-ai-hat or worker
     #[arg(long, env = "HATRACK_CLASS", value_parser = word::<Class>)]
     class: Option<Class>,
-    /// Profile of the machine
+    /// Kind of site that the machine runs at: cloud-hub, community, home-business, edge or leaf
     #[arg(long, env = "HATRACK_PROFILE", value_parser = word::<Profile>)]
     profile: Option<Profile>,
     /// Hardware id, if the hardware has none. `machine-id` derives it from /etc/machine-id
     #[arg(long, env = "HATRACK_HARDWARE_ID", value_name = "ID")]
     hardware_id: Option<Given>,
-    /// State directory
+    /// Folder for the state file and the certificate
     #[arg(long, env = "HATRACK_STATE_DIR", value_name = "FOLDER")]
     state_dir: Option<PathBuf>,
     /// Address of /metrics, /healthz and /readyz

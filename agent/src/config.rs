@@ -84,9 +84,12 @@ pub struct Config {
     /// Name of the ClusterNode: the given one, or else the first label of the host name.
     #[serde(skip_deserializing)]
     pub name: String,
+    /// Name of the ClusterNode. Default: the first label of the host name.
     #[serde(rename = "name", skip_serializing)]
     pub given_name: Option<String>,
+    /// Class of the machine. It is required, here or as `--class`.
     pub class: Option<Class>,
+    /// Kind of site that the machine runs at. Hats can require it.
     pub profile: Option<Profile>,
     /// The hardware id of a machine whose hardware has none, or not a unique one. `machine-id` derives it from
     /// `/etc/machine-id`.
@@ -98,10 +101,11 @@ pub struct Config {
     pub listen: SocketAddr,
     /// The root of the machine to scan: `/`, or a copy of another machine's tree.
     pub root: PathBuf,
-    /// The expected devices. The agent writes them to `spec` only when it creates the ClusterNode.
+    /// The expected numbers of usable devices. The agent writes them to `spec` only when it creates the ClusterNode.
     pub expects: Expected,
     pub api: Api,
-    /// How this machine gets its certificate. Without it, `api` names the credentials.
+    /// How this machine gets its certificate, which it stores in `kubeconfig` of the state folder. Without this table,
+    /// `[api]` names the credentials.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub enrollment: Option<Enrollment>,
     pub discovery: Discovery,
@@ -110,6 +114,8 @@ pub struct Config {
     pub nvml: Nvml,
     pub adb: Adb,
     pub battery: Limits,
+    /// Reasons that are no fault, by the name of the device, or by `"*"` for all devices: `gpu-0000-01-00-0 =
+    /// ["PcieLinkNarrow"]`.
     #[serde(skip_serializing_if = "Intended::is_empty")]
     pub intended: Intended,
     pub wear: Wear,
@@ -145,10 +151,13 @@ impl Default for Config {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
 pub struct Expected {
+    /// Expected number of usable GPUs, between 0 and 256.
     #[serde(deserialize_with = "number_of_devices")]
     pub gpus: Option<i32>,
+    /// Expected number of usable phones, between 0 and 256.
     #[serde(deserialize_with = "number_of_devices")]
     pub phones: Option<i32>,
+    /// Expected number of usable accelerators, between 0 and 256.
     #[serde(deserialize_with = "number_of_devices")]
     pub accelerators: Option<i32>,
 }
@@ -172,14 +181,15 @@ fn number_of_devices<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Optio
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
 pub struct Api {
-    /// Default: `/etc/hatrack/kubeconfig`, if nothing else is set.
+    /// Kubeconfig for the API server. Default: `/etc/hatrack/kubeconfig`, unless `server` or `[enrollment]` is set.
     pub kubeconfig: Option<PathBuf>,
-    /// Address of the API server, `https://10.0.0.1:6443`.
+    /// Address of the API server, such as `https://10.0.0.1:6443`. It needs `ca`, `certificate` and `key`.
     pub server: Option<String>,
     /// The cluster's CA certificates.
     pub ca: Option<PathBuf>,
     /// This machine's client certificate.
     pub certificate: Option<PathBuf>,
+    /// The private key of that certificate.
     pub key: Option<PathBuf>,
     /// How long a response may take.
     pub request_timeout: Period,
@@ -261,7 +271,7 @@ impl Default for Discovery {
 pub struct Lease {
     /// Time between renewals.
     pub period: Period,
-    /// `leaseDurationSeconds`, at least one second.
+    /// How long a renewal lasts (`leaseDurationSeconds`): at least one second, and at least twice `period`.
     pub duration: Period,
 }
 
@@ -275,7 +285,9 @@ impl Default for Lease {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
 pub struct BackoffLimits {
+    /// Wait after the first failure.
     pub min: Period,
+    /// Longest wait. It must not be shorter than `min`.
     pub max: Period,
 }
 
@@ -289,6 +301,7 @@ impl Default for BackoffLimits {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
 pub struct Nvml {
+    /// Whether the agent reads NVML.
     pub mode: NvmlMode,
     /// How long NVML may take to answer.
     pub deadline: Period,
@@ -317,7 +330,7 @@ pub enum NvmlMode {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
 pub struct Adb {
-    /// Default: 127.0.0.1:5037 on a phone orchestrator, none on other classes.
+    /// Address of the adb server. Default: `127.0.0.1:5037` on a phone orchestrator, none on other classes.
     pub server: Option<SocketAddr>,
     /// How long the adb server may take to answer.
     pub deadline: Period,

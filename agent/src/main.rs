@@ -45,6 +45,8 @@ mod node_store;
 mod observe;
 mod ownership;
 mod publish;
+#[cfg(test)]
+mod reference;
 mod serve;
 mod state;
 mod supervisor;

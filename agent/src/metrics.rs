@@ -105,11 +105,15 @@ impl Metrics {
         );
         let help = "Time for which requests to the API server have had no answer, or a server error";
         registry.register_with_unit("api_away", help, Unit::Seconds, metrics.api_away.clone());
-        registry.register("looks", "Hardware scans by trigger", metrics.scans.count.clone());
+        registry.register(
+            "looks",
+            "Hardware scans by what triggered them, such as `start` or `hotplug`",
+            metrics.scans.count.clone(),
+        );
         let length = metrics.scans.length.clone();
         registry.register_with_unit("look", "Duration of the last hardware scan", Unit::Seconds, length);
-        registry.register("devices", "Devices by class and state", metrics.devices.clone());
-        registry.register("hats", "Hats by state", metrics.hats.clone());
+        registry.register("devices", "GPUs, phones and accelerators by class and state", metrics.devices.clone());
+        registry.register("hats", "Hats on this machine by the state of their units", metrics.hats.clone());
         registry.register(
             "registered",
             "Whether the ClusterNode shows the newest inventory",
@@ -118,7 +122,7 @@ impl Metrics {
         let age = metrics.lease_age.clone();
         registry.register_with_unit(
             "lease_age",
-            "Time since the last successful renewal of the Lease",
+            "Time since the last successful renewal of the Lease; NaN before the first",
             Unit::Seconds,
             age,
         );
@@ -131,7 +135,7 @@ impl Metrics {
         registry.register("state_kept", "Whether the newest state is saved", metrics.state_kept.clone());
         let build = Family::<BuildLabel, Gauge>::default();
         build.get_or_create(&BuildLabel { version: env!("CARGO_PKG_VERSION") }).set(1);
-        registry.register("build_info", "Version of the agent", build);
+        registry.register("build_info", "1, with the version of the agent as its label", build);
         metrics.host.register(&mut registry);
         metrics.cards.register(&mut registry);
         metrics.batteries.register(&mut registry);
@@ -192,17 +196,31 @@ mod tests {
         assert!(!text.contains("class=\"phone\""), "removed devices are not counted");
     }
 
-    #[test]
-    fn every_metric_of_the_release_exists() {
+    /// The metrics and their text, with a sample of each.
+    fn with_samples() -> (Metrics, String) {
         let metrics = Metrics::new();
         metrics.requests.count("get", None);
         metrics.scans.ended("start", Duration::from_millis(5));
         metrics.host.show_everything();
+        metrics.cards.show_everything();
+        metrics.batteries.show_everything();
         let values = Values {
             devices: vec![(DeviceClass::Gpu, HealthState::Ready)],
             hats: vec![WornState::Running],
             ..Values::default()
         };
-        must_have("metrics-of-the-agent.txt", &released::metrics(&metrics.text(&values).unwrap()));
+        let text = metrics.text(&values).unwrap();
+        (metrics, text)
+    }
+
+    #[test]
+    fn every_metric_of_the_release_exists() {
+        must_have("metrics-of-the-agent.txt", &released::metrics(&with_samples().1));
+    }
+
+    #[test]
+    fn metrics_page_is_current() {
+        let (metrics, text) = with_samples();
+        hatrack_reference::metrics::check("hatrack-agent", &metrics.registry, &text);
     }
 }

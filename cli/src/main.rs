@@ -28,6 +28,8 @@ mod ops;
 mod output;
 mod people;
 mod reading;
+#[cfg(test)]
+mod reference;
 mod registration;
 mod starter;
 mod view;

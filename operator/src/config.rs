@@ -116,13 +116,13 @@ impl Default for Api {
     }
 }
 
-/// Leader election.
+/// Leader election. `period` must be shorter than `deadline`, and `deadline` shorter than `duration`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
 pub struct Leader {
     /// Name of this operator in the Lease. Default: the host name.
     pub name: Option<String>,
-    /// Name of the Lease in `society-system`. It contains a dot, which names of machines do not.
+    /// Name of the Lease in `society-system`. It must contain a dot, which names of machines do not.
     pub lease: String,
     /// Interval at which the leader renews the Lease.
     pub period: Period,
@@ -144,7 +144,7 @@ impl Default for Leader {
     }
 }
 
-/// Time limits of nodes ([`Periods`]). `nodeGraceSeconds` of the HatPolicy limits how long a node may miss its renewals.
+/// Time limits of nodes. `nodeGraceSeconds` of the HatPolicy limits how long a node may miss its renewals.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
 pub struct Nodes {
@@ -162,7 +162,7 @@ impl Default for Nodes {
     }
 }
 
-/// Handling of requests.
+/// Handling of requests for hats.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
 pub struct Requests {
@@ -178,7 +178,7 @@ impl Default for Requests {
     }
 }
 
-/// Tests of the operator's fence.
+/// Tests of the operator's fence: whether the admission policies limit what it can grant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
 pub struct Canary {
@@ -271,7 +271,7 @@ pub struct Enrollment {
     pub window: Period,
     /// Interval at which waiting requests are checked.
     pub look_again: Period,
-    /// Longest lifetime of a certificate.
+    /// Longest lifetime of a certificate, at least 10 minutes.
     pub longest_life: Period,
 }
 

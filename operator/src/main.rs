@@ -53,6 +53,8 @@ mod node_labels;
 mod observe;
 mod operator;
 mod readiness;
+#[cfg(test)]
+mod reference;
 mod removal;
 mod revocation;
 mod serve;

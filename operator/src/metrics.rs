@@ -190,14 +190,16 @@ impl Metrics {
         let mut metrics = Self::default();
         let mut registry = Registry::with_prefix("hatrack_operator");
         let requests = metrics.requests.0.clone();
-        registry.register("api_requests", "Requests to the API server by outcome", requests);
+        registry.register("api_requests", "Requests to the API server by verb and outcome", requests);
         let length = metrics.decisions.length.clone();
-        registry.register_with_unit("decision", "Duration of decisions", Unit::Seconds, length);
-        let help = "Objects that decisions considered";
+        registry.register_with_unit("decision", "Duration of decisions about hats", Unit::Seconds, length);
+        let help = "Objects that decisions about hats have considered";
         registry.register("questions", help, metrics.decisions.questions.clone());
-        let help = "Actions by outcome: done, withheld, overtaken, refused or failed";
+        let help =
+            "Writes that decisions have planned, by action and outcome: done, withheld, overtaken, refused or failed";
         registry.register("actions", help, metrics.decisions.actions.clone());
-        let help = "Announcements of records by outcome: done, known, pointless or failed";
+        let help =
+            "Announcements of records by way (events, log or nats) and outcome: done, known, pointless or failed";
         registry.register("announcements", help, metrics.announcements.0.clone());
         let help = "Certificate requests of machines by verdict (approved, denied or held) and reason";
         registry.register("enrollments", help, metrics.enrollments.0.clone());
@@ -215,10 +217,14 @@ impl Metrics {
         let help = "Whether the operator's fence refuses forbidden requests";
         registry.register("fence_holds", help, metrics.fence_holds.clone());
         registry.register("unreadable_objects", "Objects that cannot be read", metrics.unreadable_objects.clone());
-        registry.register("unreadable", "1 for each of the first 100 of them", metrics.unreadable.clone());
+        registry.register(
+            "unreadable",
+            "1 for each of the first 100 objects that cannot be read",
+            metrics.unreadable.clone(),
+        );
         let build = Family::<BuildLabel, Gauge>::default();
         build.get_or_create(&BuildLabel { version: env!("CARGO_PKG_VERSION") }).set(1);
-        registry.register("build_info", "The version of the operator", build);
+        registry.register("build_info", "1, with the version of the operator as its label", build);
         metrics.registry = registry;
         metrics
     }
@@ -257,6 +263,8 @@ impl Metrics {
 
 #[cfg(test)]
 mod tests {
+    use hatrack_api::Hat;
+    use hatrack_client::Decoded;
     use hatrack_fixtures::released::{self, must_have};
 
     use super::*;
@@ -294,16 +302,34 @@ mod tests {
         assert!(!text.contains("Cooldown"), "a reason without waiting requests is dropped");
     }
 
-    #[test]
-    fn metrics_of_the_release_still_exist() {
+    /// The metrics and their text, with a sample of each.
+    fn with_samples() -> (Metrics, String) {
         let metrics = Metrics::new();
         metrics.requests.count("patch", None);
         metrics.decisions.decided(Duration::from_millis(5), 7);
         metrics.decisions.acted("record", "done");
         metrics.announcements.count("event", "done");
         metrics.enrollments.count("denied", "Revoked");
-        let values =
-            Gauges { bindings: [("Active", 1)].into(), held: [("Quorum".to_owned(), 2)].into(), ..Gauges::default() };
-        must_have("metrics-of-the-operator.txt", &released::metrics(&metrics.text(&values).unwrap()));
+        let hat: Decoded<Hat> =
+            serde_json::from_str(r#"{"metadata": {"name": "a"}, "spec": {"termSeconds": "x"}}"#).unwrap();
+        let values = Gauges {
+            bindings: [("Active", 1)].into(),
+            held: [("Quorum".to_owned(), 2)].into(),
+            unreadable: (vec![hat.flaw().unwrap().clone()], 1),
+            ..Gauges::default()
+        };
+        let text = metrics.text(&values).unwrap();
+        (metrics, text)
+    }
+
+    #[test]
+    fn metrics_of_the_release_still_exist() {
+        must_have("metrics-of-the-operator.txt", &released::metrics(&with_samples().1));
+    }
+
+    #[test]
+    fn metrics_page_is_current() {
+        let (metrics, text) = with_samples();
+        hatrack_reference::metrics::check("hatrack-operator", &metrics.registry, &text);
     }
 }

@@ -32,10 +32,25 @@ impl Cards {
             registry.register_with_unit(name, help, unit, gauge.clone());
         };
         let other = |unit: &str| Unit::Other(unit.to_owned());
-        with_unit("device_use", "Share of time in which a GPU or accelerator was busy", other("ratio"), &self.busy);
-        with_unit("device_memory", "Memory of a GPU or accelerator", Unit::Bytes, &self.memory);
+        with_unit(
+            "device_use",
+            "Share of time in which a GPU or accelerator was busy, 0 to 1",
+            other("ratio"),
+            &self.busy,
+        );
+        with_unit(
+            "device_memory",
+            "Memory of a GPU or accelerator: `device` is on the card or reserved by the firmware, `system` is borrowed from the machine",
+            Unit::Bytes,
+            &self.memory,
+        );
         with_unit("device_memory_used", "Used memory of a GPU or accelerator", Unit::Bytes, &self.memory_used);
-        with_unit("device_power", "Power that a GPU or accelerator draws", other("watts"), &self.power);
+        with_unit(
+            "device_power",
+            "Power that a GPU or accelerator draws. Sensors can overlap, so do not add them",
+            other("watts"),
+            &self.power,
+        );
         with_unit("device_temperature", "Temperature of a GPU or accelerator", Unit::Celsius, &self.temperature);
         let help = "Whether the kernel has suspended a GPU or accelerator, whose sensors are then not read";
         registry.register("device_suspended", help, self.suspended.clone());
@@ -65,6 +80,22 @@ impl Cards {
                 (labels, one.value)
             };
             show(gauge, all.filter(|(_, one)| one.quantity == quantity).map(labelled));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    impl Cards {
+        /// Sets every gauge.
+        pub(in super::super) fn show_everything(&self) {
+            let quantities = ["use", "memory", "memoryUsed", "power", "temperature", "suspended"];
+            let measured = quantities.map(|quantity| json!({"quantity": quantity, "part": "a", "value": 1.0}));
+            self.show(&serde_json::from_value(json!({"gpu-0": measured})).unwrap());
         }
     }
 }

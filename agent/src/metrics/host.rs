@@ -43,7 +43,7 @@ struct Measuring {
 impl Host {
     pub(super) fn register(&self, registry: &mut Registry) {
         let mut plain = |name: &str, help: &str, gauge: &Measured| registry.register(name, help, gauge.clone());
-        plain("host_load", "Runnable and blocked tasks, average of the last minutes", &self.load);
+        plain("host_load", "Runnable and blocked tasks, average of the last 1, 5 or 15 minutes", &self.load);
         plain("pcie_link_width", "PCIe lanes that a card uses", &self.pcie_width);
         plain(
             "pcie_link_speed",
@@ -62,9 +62,9 @@ impl Host {
         with_unit("host_cpu_use", "Share of all CPUs in use since the last scrape", Unit::Ratios, &self.cpu);
         with_unit("host_memory", "Memory that Linux manages", Unit::Bytes, &self.memory);
         with_unit("host_memory_used", "Memory that is not available to programs", Unit::Bytes, &self.memory_used);
-        with_unit("host_temperature", "Temperature by sensor", Unit::Celsius, &self.temperature);
+        with_unit("host_temperature", "Temperature of a sensor of the machine", Unit::Celsius, &self.temperature);
         with_unit("host_filesystem", "Size of a file system", Unit::Bytes, &self.filesystem);
-        let help = "Space available to unprivileged programs";
+        let help = "Space of a file system that is available to unprivileged programs";
         with_unit("host_filesystem_available", help, Unit::Bytes, &self.filesystem_available);
     }
 
@@ -151,7 +151,11 @@ mod tests {
         /// Sets every gauge.
         pub(in super::super) fn show_everything(&self) {
             let machine = hatrack_fixtures::machine("server-8gpu-phones-20").unwrap();
-            self.measure(&Root::at(machine.path()));
+            let root = Root::at(machine.path());
+            self.measure(&root);
+            let mut budgets = budget::of(&root, &usb::scan(&root).unwrap());
+            budgets[0].devices.limit = Some(32);
+            self.show_usb(&budgets);
             self.show(&Sample {
                 load: Some([1.0; 3]),
                 cpu_use: Some(0.5),

@@ -65,7 +65,7 @@ pub struct AddPerson {
     #[arg(long, value_name = "HAT", value_parser = object_name)]
     pub cosign: Vec<String>,
 
-    /// Hat whose wearers the person may judge and take it off; can be repeated
+    /// Hat whose wearers the person may judge and release; can be repeated
     #[arg(long, value_name = "HAT", value_parser = object_name)]
     pub supervise: Vec<String>,
 

@@ -12,15 +12,28 @@ pub const DEGRADED_PREFIX: &str = "Degraded: ";
 #[derive(strum::Display, strum::IntoStaticStr, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Reason {
-    /// False: a unit has failed, or the hat could not be started.
+    /// False: a unit has failed, even one of several, or the hat could not be started. The hat keeps its node and its
+    /// devices.
+    ///
+    /// Remedy: correct the cause on the node and restart the unit, or run `hatrack release NAME`.
     Failed,
-    /// False: the hat runs, but lacks a device, or the agent cannot look after it.
+    /// False: the hat runs, but a device is missing or unusable, or the agent cannot reach systemd or write the files.
+    /// A device that is only Degraded itself does not count.
+    ///
+    /// Remedy: `hatrack nodes NODE -o wide` shows what is wrong. The operator moves a hat whose device stays unusable.
     Degraded,
-    /// False: the hat is being taken off, and its units still run.
+    /// False: the hat was taken off, and its units still run. Its devices are not free yet.
+    ///
+    /// Remedy: stop the units on the node. One without `PartOf=hat@HAT.target` does not stop with the hat.
     Stopping,
     /// Unknown: the node is not ready, so its last report may be outdated.
+    ///
+    /// Remedy: bring the machine and its agent back, or wait until the operator moves the hat.
     NodeSilent,
-    /// Unknown: the agent waits for something before it starts the hat.
+    /// Unknown: the agent waits for something before it starts the hat, such as the devices of another hat, or the end
+    /// of the previous wearer's service.
+    ///
+    /// Remedy: wait.
     Starting,
 }
 

@@ -5,6 +5,8 @@ mod flake;
 mod netboot;
 mod power;
 mod process;
+#[cfg(test)]
+mod reference;
 mod terminal;
 mod update;
 

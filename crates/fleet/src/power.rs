@@ -35,6 +35,7 @@ pub const TIMEOUT: Duration = Duration::from_mins(1);
 /// hatrack.host.power says how each is reached. The password of a BMC is the secret bmc-NAME in hosts/secrets.yaml.
 #[derive(clap::Args)]
 pub struct Options {
+    /// What to do
     request: Request,
     /// The hosts [default for status: all with a BMC]
     #[arg(required_if_eq_any = [("request", "on"), ("request", "off"), ("request", "cycle")])]

@@ -16,38 +16,72 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Cause {
     /// Enough distinct identities other than the wearer have co-signed.
+    ///
+    /// Remedy: none.
     Quorum,
     /// The binding is the one that HatPolicy `bootstrap` exempts from a quorum.
+    ///
+    /// Remedy: none.
     Bootstrap,
     /// Every rule admits the request.
+    ///
+    /// Remedy: none.
     Admitted,
     /// As `Admitted`, in the place of a wearer whose term had ended.
+    ///
+    /// Remedy: none.
     Succeeded,
     /// As `Admitted`, for a binding that was worn before and lost its place.
+    ///
+    /// Remedy: none.
     Moved,
     /// The warmup is over.
+    ///
+    /// Remedy: none.
     WarmedUp,
     /// The term ended, nobody waits, and the term starts again.
+    ///
+    /// Remedy: none.
     Renewed,
     /// The verdict `Probation` of a supervisor, or a binding that cannot be read.
+    ///
+    /// Remedy: a supervisor runs `hatrack verdict NAME restore`. Mend a binding that cannot be read.
     Probation,
     /// The verdict `Restore` of a supervisor.
+    ///
+    /// Remedy: none.
     Restored,
     /// The verdict `Revoke` of a supervisor.
+    ///
+    /// Remedy: the binding has ended. A new request waits for the cooldown.
     Revoked,
     /// `expiresAt` has passed.
+    ///
+    /// Remedy: request the hat again.
     TermEnded,
     /// The hat has had its quorum, which ends the exemption.
+    ///
+    /// Remedy: request the hat again, with co-signers.
     BootstrapEnded,
     /// The binding was deleted after it had been used.
+    ///
+    /// Remedy: none.
     Released,
     /// The binding was deleted before it was used: before it was worn, or in its warmup.
+    ///
+    /// Remedy: none. It starts no cooldown.
     Withdrawn,
     /// The node was silent for its grace and was fenced.
+    ///
+    /// Remedy: none: the binding is a request again, and gets another node if one fits.
     NodeLost,
     /// A device was gone or unusable for longer than its grace.
+    ///
+    /// Remedy: none: the binding is a request again, and gets another device if one fits.
     DeviceLost,
     /// The hat was deleted, or cannot be read.
+    ///
+    /// Remedy: create or mend the Hat. The binding is a request again.
     HatGone,
 }
 

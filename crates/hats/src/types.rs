@@ -89,36 +89,70 @@ pub struct Listed {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Rule {
     /// HatPolicy `default` exists.
+    ///
+    /// Remedy: create it: `hatrack manifests limits | kubectl apply -f -`, or `hatrack init --cluster DIR` for a
+    /// folder.
     Policy,
     /// The hat exists and is not being deleted.
+    ///
+    /// Remedy: create the hat. `hatrack hats` lists the existing ones.
     HatExists,
     /// The SPIFFE id belongs to the service account that gets the authority. If it is that of an agent, its Umwelt affords the hat.
+    ///
+    /// Remedy: release the binding and request the hat again. For an agent, add the hat to `spec.affordances` of its
+    /// Umwelt.
     Identity,
     /// The hat is in no cycle of `supervises`.
+    ///
+    /// Remedy: correct `spec.supervises`. `hatrack hats HAT` shows the cycle.
     SupervisorCycle,
     /// No supervisor has put the request on probation, and the binding with its verdicts can be read.
+    ///
+    /// Remedy: a supervisor runs `hatrack verdict NAME restore`.
     Verdict,
     /// Enough distinct identities other than the wearer have co-signed.
+    ///
+    /// Remedy: other people who may co-sign run `hatrack cosign NAME`.
     Quorum,
     /// The wearer wears no conflicting hat.
+    ///
+    /// Remedy: take the other hat off with `hatrack release`.
     Conflict,
     /// The wearer has fewer than `maxBindingsPerWearer` live bindings.
+    ///
+    /// Remedy: release another binding of the wearer, or increase the limit in HatPolicy.
     MaxBindings,
     /// The cooldown since the wearer last took off this hat is over.
+    ///
+    /// Remedy: wait.
     Cooldown,
     /// The hat is at least a day old, or within `maxNewHatsPerDay`.
+    ///
+    /// Remedy: wait, or increase the limit in HatPolicy.
     NewHats,
     /// For a hat without succession: no term has ended since the request was created.
+    ///
+    /// Remedy: release the binding and request the hat again.
     Succession,
     /// The hat has fewer than `maxWearers` wearers.
+    ///
+    /// Remedy: wait until a wearer takes the hat off.
     MaxWearers,
     /// A node with the required devices is available.
+    ///
+    /// Remedy: add a node that fits, or correct the requirements of the hat. `hatrack why` says what each node lacks.
     Unschedulable,
     /// A binding becomes Active only after its warmup.
+    ///
+    /// Remedy: none: it holds no request, but limits a wearer.
     Warmup,
     /// A hat is worn only until its term ends.
+    ///
+    /// Remedy: none: it holds no request, but limits a wearer.
     Term,
     /// A device has one holder until the agent reports that it has stopped.
+    ///
+    /// Remedy: stop the units of the previous wearer. A request that waits for the device is `Unschedulable`.
     Exclusive,
 }
 

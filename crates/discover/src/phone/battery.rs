@@ -123,17 +123,17 @@ impl Report {
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
 #[non_exhaustive]
 pub struct Limits {
-    /// Below this percentage the phone is Degraded.
+    /// Below this charge in percent, the phone is Degraded.
     pub low: u8,
-    /// Below this percentage it is Unusable.
+    /// Below this charge in percent, the phone is Unusable. It must not be above `low`.
     pub empty: u8,
-    /// In percentage points.
+    /// Percentage points by which the charge must be above an exceeded limit again. With `low`, it must not exceed 100.
     pub level_hysteresis: u8,
-    /// Above this temperature in °C the phone is Degraded.
+    /// Above this temperature in °C, the phone is Degraded.
     pub warm: u8,
-    /// Above this temperature it is Unusable.
+    /// Above this temperature in °C, the phone is Unusable. It must be between `warm` and 80.
     pub hot: u8,
-    /// In degrees.
+    /// Degrees by which the battery must be below an exceeded limit again. `warm` less this must be at least 20.
     pub temperature_hysteresis: u8,
 }
 

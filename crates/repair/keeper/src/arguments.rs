@@ -10,7 +10,7 @@ use hatrack_service::log;
 #[derive(Debug, Parser)]
 #[command(name = "hatrack-keeper", version)]
 pub struct Arguments {
-    /// Signers and operations of this machine
+    /// Configuration file, with the signers and operations of this machine
     #[arg(long, global = true, value_name = "FILE", env = "HATRACK_OPS_CONFIG", default_value = config::FILE)]
     pub config: PathBuf,
 
@@ -47,19 +47,19 @@ pub struct Check {
 
 #[derive(Debug, Subcommand)]
 pub enum Mode {
-    /// Whether units, services and streams are as the configuration says
+    /// Check whether units, services and streams are as the configuration says
     Contract,
-    /// Whether signers and rules can work; needs only the files
+    /// Check whether signers and rules can work; needs only the files
     Policy {
         /// The policy [default: that of the configuration]
         file: Option<PathBuf>,
     },
-    /// Whether the ledger is unchanged, complete and pushed
+    /// Check whether the ledger is unchanged, complete and pushed
     Ledger {
         /// A clone to check instead; needs no configuration
         clone: Option<PathBuf>,
     },
-    /// Whether this machine needs repair
+    /// Check whether this machine needs repair
     Machine,
 }
 

@@ -14,6 +14,8 @@ mod check;
 mod git;
 mod keep;
 mod ledger;
+#[cfg(test)]
+mod reference;
 mod results;
 mod settings;
 mod systemd;

@@ -42,11 +42,12 @@ pub struct Config {
     pub apply: Apply,
     /// The agent of this machine. Without it, no rule with `while` signs.
     pub agent: Option<Agent>,
-    /// `hatrack-keeper keep`, if it runs here.
+    /// Settings of `hatrack-keeper keep`, which signs requests by its policy or holds them for a person. The table is
+    /// present if it runs here.
     pub keeper: Option<Keeper>,
-    /// `hatrack-keeper ledger`, if it runs here.
+    /// Settings of `hatrack-keeper ledger`, which collects the journals in git. The table is present if it runs here.
     pub ledger: Option<Ledger>,
-    /// The NATS server. Without it, other machines are reached only by ssh.
+    /// The NATS server, with JetStream. Without it, other machines are reached only by ssh.
     pub nats: Option<Nats>,
 }
 
@@ -116,7 +117,7 @@ pub struct Persona {
 }
 
 /// `[apply]`: the service that checks orders, records them and starts their units.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
 pub struct Apply {
     /// Unix socket for orders and questions, open to the user and the group of the service.
@@ -147,7 +148,7 @@ impl Default for Apply {
 }
 
 /// `[agent]`: where keeper and checks learn whether the API server answers, and who wears which hat.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
 pub struct Agent {
     /// Address of its `/metrics`, `/healthz` and `/readyz`.
@@ -166,7 +167,7 @@ impl Default for Agent {
 }
 
 /// `[keeper]`: the service that signs requests by its policy, or holds them for a person.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
 pub struct Keeper {
     /// Unix socket for requests, open to the user and the group of the service.
@@ -194,7 +195,7 @@ impl Default for Keeper {
 }
 
 /// `[ledger]`: the service that collects the journals of all machines in git.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
 pub struct Ledger {
     /// Folder of a bare git repository, which is created if it is missing.

@@ -46,7 +46,8 @@ struct AutoSign {
     machines: Option<Vec<Glob>>,
     /// Patterns of who may ask: `persona:NAME` or `asker:NAME`.
     from: Vec<Glob>,
-    /// Sign only while this is so: `api-away` or `hat:NAME`. A keeper can confirm that only for its own machine.
+    /// Sign only while this is so: `api-away` (the agent's API server counts as away), or `hat:NAME` (the asker wears
+    /// this hat in phase Active). A keeper can confirm that only for its own machine.
     r#while: Option<Condition>,
 }
 

@@ -14,8 +14,8 @@ use crate::results::CheckResult;
 
 type Labelled<M> = Family<Vec<(&'static str, String)>, M>;
 
-impl Endpoints for Machine {
-    async fn metrics(&self) -> Result<String, std::fmt::Error> {
+impl Machine {
+    fn registry(&self) -> Registry {
         let mut registry = Registry::with_prefix("hatrack_ops");
         let (operations, refusals) = (Labelled::<Counter>::default(), Labelled::<Counter>::default());
         let status = self.with(|applier, state| {
@@ -48,8 +48,14 @@ impl Endpoints for Machine {
         }
         registry.register("check_findings", "Findings of the last check; NaN if it failed or never ran", findings);
         registry.register_with_unit("check_timestamp", "Time of the last check, since 1970", Unit::Seconds, times);
+        registry
+    }
+}
+
+impl Endpoints for Machine {
+    async fn metrics(&self) -> Result<String, std::fmt::Error> {
         let mut page = String::new();
-        text::encode(&mut page, &registry).map(|()| page)
+        text::encode(&mut page, &self.registry()).map(|()| page)
     }
 
     fn problems(&self) -> Vec<String> {
@@ -57,5 +63,25 @@ impl Endpoints for Machine {
             let stopped = state.stopped.then(|| "operations are stopped".to_owned());
             stopped.into_iter().chain(applier.reserve().err().map(|refusal| refusal.message)).collect()
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hatrack_fixtures::released;
+    use hatrack_ops::config::Config;
+    use hatrack_ops::refusal::Reason;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn metrics_page_is_current() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut config: Config = crate::settings::read(&released::file("repair/ops.toml")).unwrap();
+        config.apply.journal = folder.path().join("journal.jsonl");
+        std::fs::write(&config.apply.journal, std::fs::read(released::file("repair/journal.jsonl")).unwrap()).unwrap();
+        let machine = Machine::open(config).unwrap();
+        machine.count(&Reason::Busy.refusal("", ""));
+        hatrack_reference::metrics::check("hatrack-keeper", &machine.registry(), &machine.metrics().await.unwrap());
     }
 }

@@ -1,0 +1,27 @@
+//! `apps.md`: the apps of the flake that are scripts.
+
+use std::path::Path;
+use std::process::Command;
+
+use crate::markdown::{blocks, code_block, contents};
+use crate::page::Page;
+use crate::source::in_repository;
+
+/// Scripts of `packages/`, in the order in which a cluster needs them.
+const SCRIPTS: [&str; 5] = ["new", "init", "install", "backup", "restore"];
+
+const INTRODUCTION: &str = "`nix run .#NAME` starts these scripts. The apps `update`, `netboot` and `power` are the commands of \
+                            [hatrack-fleet](hatrack-fleet.md).";
+
+pub fn check() {
+    let section = |name| format!("## {name}\n\n{}", usage(&in_repository(&format!("packages/{name}.sh"))));
+    let body = blocks([contents(SCRIPTS)].into_iter().chain(SCRIPTS.map(section)));
+    Page::new("apps.md", "`--help` of the scripts in `packages/`", "Apps of the flake", INTRODUCTION).check(&body);
+}
+
+pub fn usage(script: &Path) -> String {
+    let output = Command::new("bash").arg(script).arg("--help").output().unwrap();
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success() && text.contains("Usage: "), "{} has no --help: {output:?}", script.display());
+    code_block(&text)
+}

@@ -1,0 +1,24 @@
+use hatrack_reference::{apps, reasons, resources};
+
+#[test]
+fn apps_page_is_current() {
+    apps::check();
+}
+
+#[test]
+fn reasons_page_is_current() {
+    reasons::check();
+}
+
+#[test]
+fn resources_page_is_current() {
+    resources::check();
+}
+
+#[test]
+#[should_panic = "has no --help"]
+fn script_without_usage_is_refused() {
+    let script = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&script, "echo unknown option").unwrap();
+    apps::usage(script.path());
+}
