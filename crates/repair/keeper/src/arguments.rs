@@ -10,7 +10,7 @@ use hatrack_service::log;
 #[derive(Debug, Parser)]
 #[command(name = "hatrack-keeper", version)]
 pub struct Arguments {
-    /// Configuration file, with the signers and operations of this machine
+    /// Configuration of repair on this machine
     #[arg(long, global = true, value_name = "FILE", env = "HATRACK_OPS_CONFIG", default_value = config::FILE)]
     pub config: PathBuf,
 
