@@ -33,7 +33,7 @@ pub(crate) fn measure(table: &mut Table) -> Result<()> {
     }
     let (discovery, bare) = (Sample::from_times(discovery), Sample::from_times(bare));
     let ratio = discovery.median() / bare.median();
-    let baseline = format!("{:.2} ms; {:.2} ms to read {opened} files", discovery.median(), bare.median());
+    let baseline = format!("{:.2} ms; {:.2} ms to read as many files", discovery.median(), bare.median());
     table.at_most("discovery, 8 GPUs + 20 phones, median", 1.5, ratio, "times", baseline);
     table.at_most("files opened by it", 600.0, f64::from(u32::try_from(opened)?), "files", String::new());
     Ok(())
@@ -65,5 +65,6 @@ fn files(folder: &Path, count: usize) -> Result<Vec<PathBuf>> {
             }
         }
     }
+    ensure!(files.len() == count, "the machine has only {} of {count} files", files.len());
     Ok(files)
 }

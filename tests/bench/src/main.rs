@@ -41,7 +41,7 @@ use tokio::time::timeout;
 use crate::agent::Cluster;
 use crate::table::Table;
 
-/// The longest time of one topic.
+/// The longest time of a topic that waits for a server.
 const LIMIT: Duration = Duration::from_mins(30);
 
 /// Measures what hatrack costs on this machine

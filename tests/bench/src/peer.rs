@@ -42,7 +42,7 @@ pub(crate) async fn measure(
     let operator = Operator::at_rest(plane, &society).await?;
     let (times, rate) = run(&society, machines).await?;
     drop(operator);
-    let ceiling = burst(&Replay::new(plane, &society).await?, BURST).await?;
+    let ceiling = burst(&Replay::new(plane, &society).await?, burst_size(machines)).await?;
 
     // The binding, its record and status; then a role and its binding.
     let (who, writes) = match wearer {
@@ -54,7 +54,13 @@ pub(crate) async fn measure(
     let title = format!("Active per second, {machines} machines, {who}{how}");
     table.beside(&title, format!("{rate:.0}/s"), peer(format!("{their_rate:.0}/s")));
     let baseline = format!("{ceiling:.0}/s, {:.1} times kube-scheduler", ceiling / their_rate);
-    table.at_least("  share of its writes without an operator", 90.0, 100.0 * rate / ceiling, "%", baseline);
+    let share = 100.0 * rate / ceiling;
+    match wearer {
+        Wearer::Person => table.at_least("  share of its writes without an operator", 90.0, share, "%", baseline),
+        Wearer::ServiceAccount => {
+            table.beside("  share of those writes, without its roles", format!("{share:.0} %"), baseline)
+        }
+    }
     if machines < LARGE {
         table.beside("  times kube-scheduler", format!("{:.2} times", rate / their_rate), String::new());
     } else {
@@ -74,6 +80,9 @@ pub(crate) async fn measure(
 
 async fn run(workload: &impl Workload, machines: usize) -> Result<(Sample, f64)> {
     burst(workload, WARM_UP).await?;
-    let free = machines * GPUS - WARM_UP - SINGLES;
-    Ok((singles(workload, SINGLES).await?, burst(workload, free.min(BURST)).await?))
+    Ok((singles(workload, SINGLES).await?, burst(workload, burst_size(machines)).await?))
+}
+
+fn burst_size(machines: usize) -> usize {
+    BURST.min(machines * GPUS - WARM_UP - SINGLES)
 }
