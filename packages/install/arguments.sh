@@ -27,7 +27,7 @@ For a Raspberry Pi, `nix run .#install -- NAME` prints how to write its SD card.
   --new-cluster        install the founder although other servers of an earlier cluster may only be off or out of reach
   --ignore-network     only warn if the installer or the new system may be unreachable
   --wait MINUTES       how long to wait until the node is Ready; 90s means seconds, 0 does not wait [default: 15]
-  --timeout MINUTES    limit of each other wait: for a login, a check, the installer's download, a restart [default: 15]
+  --timeout MINUTES    limit of each wait for a login, a check, the installer's download or a restart [default: 15]
 USAGE
 }
 

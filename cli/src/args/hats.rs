@@ -201,7 +201,7 @@ pub struct Graph {
 /// With a command, hatrack makes a new request, waits until the hat is worn, runs the command, and takes the hat off. If the hat needs a
 /// node, the request is for this machine. If the hat ends first, the command gets SIGTERM, then SIGKILL. The exit code is that of the
 /// command. Its environment contains HATRACK_HAT, HATRACK_WEARER and HATRACK_BINDING and, if they apply, HATRACK_NODE, HATRACK_DEVICES,
-/// HATRACK_EXPIRES_AT, NVIDIA_VISIBLE_DEVICES, ANDROID_SERIAL and HATRACK_ANDROID_SERIALS.
+/// HATRACK_DEVICE_NODES, HATRACK_EXPIRES_AT, NVIDIA_VISIBLE_DEVICES, CUDA_VISIBLE_DEVICES, ANDROID_SERIAL and HATRACK_ANDROID_SERIALS.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:

@@ -104,7 +104,7 @@ pub struct Register {
 
 /// List the cluster's nodes, unhealthy ones last.
 ///
-/// STATUS is `Ready` or `NotReady`, as the operator sees the node's Lease. It is `Unknown` without an operator, as in a folder.
+/// STATUS is `Ready` while the node renews its Lease. It is `Unknown` if the node is silent, and without an operator, as in a folder.
 /// GPUS, PHONES and ACCEL (accelerators) are the numbers of usable and present devices. TROUBLE lists the node's problems.
 /// `-o wide` shows them in full.
 #[derive(Debug, Args)]

@@ -165,7 +165,8 @@ pub struct AuthorityRule {
     /// Allowed verbs, such as `get`, `list`, `watch`, `create`, `update`, `patch` and `delete`. If empty, the rule allows nothing.
     #[schemars(length(max = 32), inner(length(min = 1, max = 63)))]
     pub verbs: Vec<String>,
-    /// Plural names of the resources, with subresources as in `pods/log`. `*` allows reading everything except secrets. If empty, the rule allows nothing.
+    /// Plural names of the resources, with subresources as in `pods/log`. `*` allows reading everything except secrets and token reviews.
+    /// If empty, the rule allows nothing.
     #[schemars(length(max = 64), inner(length(min = 1, max = 128)))]
     pub resources: Vec<String>,
     /// API groups of the resources. Defaults to the core group.

@@ -19,6 +19,8 @@ use crate::flake::Flake;
 
 /// Updates, network installation and power for the hosts of a flake
 ///
+/// `nix run .#update`, `.#netboot` and `.#power` start these commands.
+///
 /// Exit status: 0 if all was done, 1 if a machine failed, 2 if nothing was begun.
 #[derive(Parser)]
 #[command(version)]

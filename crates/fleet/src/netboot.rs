@@ -53,7 +53,7 @@ pub struct Options {
     /// Check the hosts and print the plan; start no server
     #[arg(long)]
     dry_run: bool,
-    /// The folder with ipxe.efi, kernel, initrd and cmdline
+    /// The folder with ipxe.efi, kernel, initrd and cmdline; `nix run .#netboot` supplies it
     #[arg(long, env = "HATRACK_INSTALLER", hide_env_values = true, value_name = "DIR")]
     installer: PathBuf,
     /// Options of `nix run .#install`, such as --disk-key FILE

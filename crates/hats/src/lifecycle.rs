@@ -65,9 +65,9 @@ pub enum Cause {
     BootstrapEnded,
     /// The binding was deleted after it had been used.
     ///
-    /// Remedy: none.
+    /// Remedy: none. A new request waits for the cooldown.
     Released,
-    /// The binding was deleted before it was used: before it was worn, or in its warmup.
+    /// The binding was deleted before it was used: before it was worn, or in its warmup. A second warmup in a row counts as use.
     ///
     /// Remedy: none. It starts no cooldown.
     Withdrawn,

@@ -88,14 +88,14 @@ pub struct Listed {
 /// A rule that can hold a request or limit a wearer. Its name is the `throttleName` of the record and, capitalized, the reason of the condition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Rule {
-    /// HatPolicy `default` exists.
+    /// HatPolicy `default` exists and can be read.
     ///
     /// Remedy: create it: `hatrack manifests limits | kubectl apply -f -`, or `hatrack init --cluster DIR` for a
-    /// folder.
+    /// folder. Mend one that cannot be read.
     Policy,
-    /// The hat exists and is not being deleted.
+    /// The hat exists, can be read and is not being deleted.
     ///
-    /// Remedy: create the hat. `hatrack hats` lists the existing ones.
+    /// Remedy: create the hat. `hatrack hats` lists the existing ones. Mend one that cannot be read.
     HatExists,
     /// The SPIFFE id belongs to the service account that gets the authority. If it is that of an agent, its Umwelt affords the hat.
     ///
@@ -122,9 +122,9 @@ pub enum Rule {
     ///
     /// Remedy: release another binding of the wearer, or increase the limit in HatPolicy.
     MaxBindings,
-    /// The cooldown since the wearer last took off this hat is over.
+    /// The cooldown since the wearer last took off this hat is over, and the records of the hat can be read.
     ///
-    /// Remedy: wait.
+    /// Remedy: wait. Mend a record that cannot be read: the message names it.
     Cooldown,
     /// The hat is at least a day old, or within `maxNewHatsPerDay`.
     ///

@@ -10,13 +10,28 @@ use crate::source::in_repository;
 /// Scripts of `packages/`, in the order in which a cluster needs them.
 const SCRIPTS: [&str; 5] = ["new", "init", "install", "backup", "restore"];
 
+const NO_APPS: [&str; 2] = ["look", "operator-access"];
+
 const INTRODUCTION: &str = "`nix run .#NAME` starts these scripts. The apps `update`, `netboot` and `power` are the commands of \
                             [hatrack-fleet](hatrack-fleet.md).";
 
 pub fn check() {
+    check_listed(&in_repository("packages"));
     let section = |name| format!("## {name}\n\n{}", usage(&in_repository(&format!("packages/{name}.sh"))));
     let body = blocks([contents(SCRIPTS)].into_iter().chain(SCRIPTS.map(section)));
     Page::new("apps.md", "`--help` of the scripts in `packages/`", "Apps of the flake", INTRODUCTION).check(&body);
+}
+
+/// Fails if the folder has a script that the page would leave out.
+pub fn check_listed(folder: &Path) {
+    for file in folder.read_dir().unwrap().map(|entry| entry.unwrap().file_name()) {
+        let Some(name) = file.to_str().and_then(|file| file.strip_suffix(".sh")) else { continue };
+        assert!(
+            SCRIPTS.contains(&name) || NO_APPS.contains(&name),
+            "add `{name}` to SCRIPTS or NO_APPS in {}",
+            file!()
+        );
+    }
 }
 
 pub fn usage(script: &Path) -> String {

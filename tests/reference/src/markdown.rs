@@ -43,8 +43,12 @@ pub fn values(values: &[(String, String)]) -> String {
 
 /// A link to a heading of the same page.
 pub fn link(text: &str, heading: &str) -> String {
+    format!("[{text}](#{})", anchor(heading))
+}
+
+pub fn anchor(heading: &str) -> String {
     let kept = heading.chars().filter(|character| character.is_alphanumeric() || " -_".contains(*character));
-    format!("[{text}](#{})", kept.collect::<String>().to_lowercase().replace(' ', "-"))
+    kept.collect::<String>().to_lowercase().replace(' ', "-")
 }
 
 /// A line of links to these headings.

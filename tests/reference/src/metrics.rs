@@ -9,14 +9,17 @@ use crate::page::Page;
 const PROGRAMS: [(&str, &str); 3] = [
     (
         "hatrack-agent",
-        "The agent serves `127.0.0.1:9470/metrics`. [Metrics of devices](../metrics.md) says what each driver offers.",
+        "The address is `listen` of [agent.toml](configuration.md#agenttoml). [Metrics of devices](../metrics.md) says what each driver offers.",
     ),
-    ("hatrack-operator", "The operator serves `127.0.0.1:9471/metrics`."),
-    ("hatrack-keeper", "`hatrack-keeper apply` serves `127.0.0.1:9472/metrics`."),
+    ("hatrack-operator", "The address is `listen` of [operator.toml](configuration.md#operatortoml)."),
+    (
+        "hatrack-keeper",
+        "`hatrack-keeper apply` serves them. The address is `listen` of [ops.toml](configuration.md#opstoml-apply).",
+    ),
 ];
 
-const INTRODUCTION: &str = "The format is OpenMetrics 1.0. A metric with labels is absent while it has no sample. The key `listen` of the \
-                            [configuration](configuration.md) changes an address.";
+const INTRODUCTION: &str =
+    "Each program serves `/metrics` in OpenMetrics 1.0. A metric with labels is absent while it has no sample.";
 
 /// `text` is the encoded `registry`, with a sample of each metric.
 pub fn check(program: &str, registry: &impl Debug, text: &str) {

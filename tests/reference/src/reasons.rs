@@ -18,8 +18,8 @@ const LISTS: [&str; 2] = ["crates/discover/reasons.toml", "crates/api/conditions
 const ENUMS: [Enum<'_>; 6] = [
     Enum {
         heading: "Rules that hold requests",
-        introduction: "A request waits until each rule is met. The first one that is not is the reason of the condition `Admitted`, and of a HatSwap \
-                       with the event `Throttled`. `hatrack why` names all of them.",
+        introduction: "A request waits until each rule is met. One that is not met is the reason of the condition `Admitted`, and of a HatSwap \
+                       with the event `Throttled`. `hatrack why` names all of them, in the order in which they are checked.",
         file: "crates/hats/src/types.rs",
         name: "Rule",
         named_by: Some("as_str"),

@@ -155,7 +155,7 @@ pub struct Agent {
     pub address: SocketAddr,
     /// Folder with the files of the worn hats.
     pub hats: PathBuf,
-    /// Time without an answer after which the API server counts as away.
+    /// Time without an answer, or with server errors only, after which the API server counts as away.
     pub api_away_after: Period,
 }
 
@@ -218,7 +218,7 @@ impl Default for Ledger {
 pub struct Nats {
     /// Address of the server, beginning with `nats://` or `tls://`.
     pub url: String,
-    /// A `.creds` file. A service reads its credential `nats` instead.
+    /// A `.creds` file. If this is set, a service that has the systemd credential `nats` reads that instead.
     pub credentials: Option<PathBuf>,
     /// PEM file with the CA certificate of the server.
     pub certificate_authority: Option<PathBuf>,

@@ -91,7 +91,8 @@ pub enum Denial {
     AnotherClass { node: String, configured: String, known: String },
     /// `spec.revoked` of the ClusterNode is set.
     ///
-    /// Remedy: none, if that is intended. Otherwise run `hatrack node remove NAME`, and give the machine a new token.
+    /// Remedy: none, if that is intended. Otherwise run `hatrack node remove NAME`, give the machine a new token, and delete
+    /// `/var/lib/hatrack/kubeconfig` there.
     #[error("{0} is revoked: it gets no certificate while `spec.revoked` is set")]
     Revoked(String),
     /// `spec.hardwareID` of the ClusterNode is that of another machine.
@@ -119,7 +120,8 @@ pub enum Denial {
     UsedToken(String),
     /// A machine was admitted under this name before, and its ClusterRoleBinding is gone.
     ///
-    /// Remedy: run `hatrack node remove NAME`, and give the machine a new token.
+    /// Remedy: run `hatrack node remove NAME`, give the machine a new token, and delete
+    /// `/var/lib/hatrack/kubeconfig` there.
     #[error(
         "the access of {0} was removed (there is no ClusterRoleBinding hatrack:node:{0}): to admit it again, run `hatrack node remove {0}` and \
          give it a new token"
@@ -127,8 +129,10 @@ pub enum Denial {
     NoAccess(String),
     /// The request renews a certificate, and its ClusterNode does not exist.
     ///
-    /// Remedy: give the machine a new token with `hatrack token create NAME`.
-    #[error("there is no ClusterNode {0}: to register it again, give it a token (`hatrack token create {0}`)")]
+    /// Remedy: give the machine a new token with `hatrack token create NAME --class CLASS`, and delete `/var/lib/hatrack/kubeconfig` there.
+    #[error(
+        "there is no ClusterNode {0}: to register it again, give it a token (`hatrack token create {0} --class CLASS`)"
+    )]
     Removed(String),
 }
 

@@ -22,3 +22,11 @@ fn script_without_usage_is_refused() {
     std::fs::write(&script, "echo unknown option").unwrap();
     apps::usage(script.path());
 }
+
+#[test]
+#[should_panic = "add `repair` to SCRIPTS"]
+fn script_that_the_page_lacks_is_refused() {
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::write(folder.path().join("repair.sh"), "").unwrap();
+    apps::check_listed(folder.path());
+}

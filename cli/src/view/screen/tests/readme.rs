@@ -93,7 +93,7 @@ fn the_manual_shows_the_screen_in_colour() {
     view.apply(Change::All(records()), now());
     view.apply::<Hat>(Change::All(Vec::new()), now());
     view.apply::<HatPolicy>(Change::All(Vec::new()), now());
-    let mut terminal = Terminal::new(TestBackend::new(100, 24)).unwrap();
+    let mut terminal = Terminal::new(TestBackend::new(100, 21)).unwrap();
     terminal.draw(|frame| draw(frame, &view, &UiState::default(), &options(true))).unwrap();
     let (drawn, file) = (svg(terminal.backend().buffer()), concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/top.svg"));
     if std::env::var_os("HATRACK_RECORD").is_some() {
