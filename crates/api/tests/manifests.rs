@@ -11,12 +11,12 @@ const REFRESH: &str = "UPDATE_MANIFESTS=1 cargo test -p hatrack-api --test manif
 
 fn compare(path: &str, content: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../k8s").join(path);
-    let generated = format!("# Generated from the types in api/: {REFRESH}\n{content}");
+    let generated = format!("# Generated from the types in crates/api: {REFRESH}\n{content}");
     if std::env::var_os("UPDATE_MANIFESTS").is_some() {
         std::fs::write(&path, &generated).unwrap();
     }
     let committed = std::fs::read_to_string(&path).unwrap_or_default();
-    assert!(committed == generated, "{} differs from the types in api/: refresh it with `{REFRESH}`", path.display());
+    assert!(committed == generated, "{} differs from the types in crates/api: refresh it with `{REFRESH}`", path.display());
 }
 
 #[test]
