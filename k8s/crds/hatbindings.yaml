@@ -1,4 +1,4 @@
-# Generated from the types in api/: UPDATE_MANIFESTS=1 cargo test -p hatrack-api --test manifests
+# Generated from the types in crates/api: UPDATE_MANIFESTS=1 cargo test -p hatrack-api --test manifests
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:

@@ -1,4 +1,4 @@
-# Generated from the types in api/: UPDATE_MANIFESTS=1 cargo test -p hatrack-api --test manifests
+# Generated from the types in crates/api: UPDATE_MANIFESTS=1 cargo test -p hatrack-api --test manifests
 # Template of what one node may do: sed s/NAME/gpu-1/ node.yaml | kubectl apply -f -
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
