@@ -188,9 +188,12 @@ async fn founder_that_waits_for_a_restore_is_not_asked_for_its_kubeconfig() {
 #[tokio::test]
 async fn a_disk_whose_id_another_one_has_is_refused_before_the_question() {
     let Some(room) = Room::with_hosts(1).await else { return };
-    let run = room.netboot("host-1").await;
+    let mut run = room.netboot("host-1").await;
     room.report(1, |it| it["look"] = json!(format!("disk={DISK} 1 ext4\ntwin={DISK} /dev/sdb\n"))).await;
-    run.ends(2, &format!("{DISK} is also the id of /dev/sdb")).await;
+    let refusal = format!("{DISK} is also the id of /dev/sdb");
+    // The end of its input would make it go on without a report that it has not read yet.
+    run.says(&refusal).await;
+    run.ends(2, &refusal).await;
     assert_eq!(room.deployer.read("calls"), "");
 }
 
