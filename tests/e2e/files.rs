@@ -158,6 +158,12 @@ async fn no_error_shows_a_secret_of_a_kubeconfig() {
     }
     let proxied = kubeconfig(&format!("proxy-url: 'ftp://ada:{SECRET}@127.0.0.1:1'"), "");
     fails(folder_with(&proxied).path(), "hatrack nodes", "proxy 127.0.0.1");
+    let direct = folder_with(&kubeconfig("", ""));
+    let output = command(direct.path(), "hatrack nodes").env("HTTPS_PROXY", "http://127.0.0.1:2").output().unwrap();
+    assert!(
+        String::from_utf8_lossy(&output.stderr).contains("Connection refused"),
+        "loopback needs no proxy: {output:?}"
+    );
 }
 
 #[test]

@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 
 use hatrack_service::file::{self, MAX_SIZE};
 use hatrack_service::{lookalike, text};
-use http::HeaderValue;
+use http::{HeaderValue, Uri};
 use kube::client::{AuthError, RustlsTlsError};
 use kube::config::{AuthInfo, KubeConfigOptions, Kubeconfig, KubeconfigError, LoadDataError};
 
-use crate::plugin;
+use crate::{plugin, proxy};
 
 /// Reads a file.
 ///
@@ -62,7 +62,14 @@ pub async fn load(kubeconfig: Kubeconfig, context: Option<&str>) -> Result<kube:
         file::check_size(&path, MAX_SIZE).map_err(|error| KubeconfigError::ReadConfig(error, path))?;
     }
     let options = KubeConfigOptions { context: context.map(str::to_owned), ..KubeConfigOptions::default() };
+    let clusters = kubeconfig.clusters.iter().filter_map(|named| named.cluster.as_ref());
+    let named_proxies: Vec<Uri> = clusters.filter_map(|cluster| cluster.proxy_url.as_ref()?.parse().ok()).collect();
     let mut config = kube::Config::from_custom_kubeconfig(kubeconfig, &options).await.map_err(of_files)?;
+    // kube takes HTTPS_PROXY for every server.
+    let no_proxy = std::env::var("NO_PROXY").or_else(|_| std::env::var("no_proxy")).unwrap_or_default();
+    if proxy::is_exempt(&config.cluster_url, &no_proxy) {
+        config.proxy_url.take_if(|proxy| !named_proxies.contains(proxy));
+    }
     check_tokens(&config.auth_info)?;
     plugin::resolve(&mut config.auth_info).await;
     let of_plugin = "the token of the credential plugin has a line break or another control character";
@@ -108,7 +115,10 @@ pub fn without_secrets(error: kube::Error) -> kube::Error {
             "the credential plugin has printed no ExecCredential".to_owned()
         }
         kube::Error::ProxyProtocolUnsupported { proxy_url } | kube::Error::ProxyProtocolDisabled { proxy_url, .. } => {
-            format!("the proxy {} of `proxy-url` or HTTPS_PROXY is not supported", proxy_url.host().unwrap_or_default())
+            let host = proxy_url.host().unwrap_or_default();
+            format!(
+                "the proxy {host} is not supported: remove `proxy-url`, or with HTTPS_PROXY name the API server in NO_PROXY"
+            )
         }
         other => return other,
     };

@@ -6,6 +6,7 @@ mod decoded;
 pub mod kubeconfig;
 mod managed_fields;
 mod plugin;
+mod proxy;
 
 pub use self::connection::{connect, connect_as_configured, install_tls, tcp};
 pub use self::credentials::{Credentials, CredentialsError, Source};
