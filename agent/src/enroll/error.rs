@@ -98,7 +98,8 @@ impl EnrollError {
             ),
             Self::ClusterCa(error) => error.hint(),
             Self::Api(Failure::Unauthorized { .. }) => Some(
-                "the token has expired or was revoked: create a new one with `hatrack token create NAME --class CLASS`",
+                "the token has expired, was revoked or was copied wrongly: create a new one with `hatrack token create NAME \
+                 --class CLASS --replace`",
             ),
             Self::Api(Failure::Forbidden { .. }) => {
                 Some("apply hatrack's roles: `hatrack manifests rbac | kubectl apply -f -`")

@@ -161,7 +161,11 @@ async fn a_token_file_is_private_and_never_overwritten() {
     let file = parse(&text(&path));
     assert_eq!(std::fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
 
-    refused(&cluster.run(&format!("{line} --replace")).await, 2, &["failed to create", "File exists"]);
+    refused(
+        &cluster.run(&format!("{line} --replace")).await,
+        2,
+        &["failed to create", "File exists", "delete that file"],
+    );
     assert_eq!(parse(&text(&path)), file);
     is_accepted(&cluster, &file.token).await;
 }

@@ -143,7 +143,8 @@ impl Level {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Authority {
-    /// Namespaces in which the rules apply. System namespaces are not allowed. If empty, the rules apply in the namespace of the binding.
+    /// Namespaces in which the rules apply. System namespaces are ignored: nothing is granted there.
+    /// If empty, the rules apply in the namespace of the binding.
     /// For a quorum-gated hat they then apply in the whole cluster, including system namespaces. Such a hat cannot grant access to secrets
     /// or into pods.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -16,7 +16,11 @@ fn compare(path: &str, content: &str) {
         std::fs::write(&path, &generated).unwrap();
     }
     let committed = std::fs::read_to_string(&path).unwrap_or_default();
-    assert!(committed == generated, "{} differs from the types in crates/api: refresh it with `{REFRESH}`", path.display());
+    assert!(
+        committed == generated,
+        "{} differs from the types in crates/api: refresh it with `{REFRESH}`",
+        path.display()
+    );
 }
 
 #[test]

@@ -76,11 +76,12 @@ pub struct System {
 
 impl Flake {
     pub async fn read(reference: String) -> Result<Self> {
-        let hosts: BTreeMap<String, Option<Host>> =
-            evaluate(&["--apply", FACTS, &format!("{reference}#nixosConfigurations")])
-                .await
-                .context("cannot read the hosts of the flake")
-                .hint("run this in the repository of the cluster, or name it with --flake; `git add` new files")?;
+        let hosts = evaluate(&["--apply", FACTS, &format!("{reference}#nixosConfigurations")]).await;
+        let hint = match hosts.as_ref().err().and_then(anyhow::Error::downcast_ref::<std::io::Error>) {
+            Some(error) if error.kind() == std::io::ErrorKind::NotFound => "install Nix, and put it on the PATH",
+            _ => "run this in the repository of the cluster, or name it with --flake; `git add` new files",
+        };
+        let hosts: BTreeMap<String, Option<Host>> = hosts.context("cannot read the hosts of the flake").hint(hint)?;
         let hosts = hosts.into_iter().filter_map(|(attribute, host)| Some(Host { attribute, ..host? })).collect();
         Ok(Self { reference, hosts })
     }

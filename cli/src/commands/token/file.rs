@@ -1,12 +1,13 @@
 //! Writes token files.
 
 use std::fs::{self, File};
-use std::io::Write;
+use std::io::{ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use anyhow::Context;
 
+use crate::errors::CommandError;
 use crate::output::Printer;
 
 /// Where a token file is written to.
@@ -21,7 +22,13 @@ impl<'a> Destination<'a> {
     pub fn open(path: Option<&'a Path>) -> anyhow::Result<Self> {
         let Some(path) = path else { return Ok(Self::Stdout) };
         let file = File::options().write(true).create_new(true).mode(0o600).open(path);
-        let file = file.with_context(|| format!("failed to create `{}`", path.display()))?;
+        let file = file.map_err(|error| {
+            let hint = match error.kind() {
+                ErrorKind::AlreadyExists => "delete that file, or name another",
+                _ => "name a file in a folder that you can write",
+            };
+            CommandError::failed(format!("failed to create `{}`", path.display())).with_hint(hint).caused_by(error)
+        })?;
         Ok(Self::File(path, file))
     }
 

@@ -233,3 +233,11 @@ async fn a_running_node_is_neither_switched_off_nor_installed(deployer: &Deploye
         .await;
     deployer.fleet("netboot -i lo --dry-run --again gpu-3").ends(0, "These machines get the installer").await;
 }
+
+#[tokio::test]
+async fn without_nix_the_hint_is_to_install_it() {
+    let deployer = crate::deployer();
+    let output = deployer.command("update").env("PATH", "/nowhere").output().await.unwrap();
+    assert_eq!(output.status.code(), Some(2));
+    assert!(String::from_utf8_lossy(&output.stderr).contains("\nhint: install Nix"), "{output:?}");
+}
