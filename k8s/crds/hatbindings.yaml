@@ -290,7 +290,8 @@ spec:
                 properties:
                   namespaces:
                     description: |-
-                      Namespaces in which the rules apply. System namespaces are not allowed. If empty, the rules apply in the namespace of the binding.
+                      Namespaces in which the rules apply. System namespaces are ignored: nothing is granted there.
+                      If empty, the rules apply in the namespace of the binding.
                       For a quorum-gated hat they then apply in the whole cluster, including system namespaces. Such a hat cannot grant access to secrets
                       or into pods.
                     items:
@@ -313,9 +314,9 @@ spec:
                           maxItems: 32
                           type: array
                         resources:
-                          description: >-
-                            Plural names of the resources, with subresources as in `pods/log`. `*` allows
-                            reading everything except secrets. If empty, the rule allows nothing.
+                          description: |-
+                            Plural names of the resources, with subresources as in `pods/log`. `*` allows reading everything except secrets and token reviews.
+                            If empty, the rule allows nothing.
                           items:
                             maxLength: 128
                             minLength: 1
