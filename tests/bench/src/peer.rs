@@ -58,7 +58,7 @@ pub(crate) async fn measure(
     match wearer {
         Wearer::Person => table.at_least("  share of its writes without an operator", 90.0, share, "%", baseline),
         Wearer::ServiceAccount => {
-            table.beside("  share of those writes, without its roles", format!("{share:.0} %"), baseline)
+            table.beside("  share of those writes, without its roles", format!("{share:.0} %"), baseline);
         }
     }
     if machines < LARGE {

@@ -11,7 +11,7 @@ fn read(page: &Path) -> (Vec<String>, Vec<String>) {
     for event in Parser::new_ext(&text, Options::ENABLE_TABLES) {
         match event {
             Event::Start(Tag::Link { dest_url, .. } | Tag::Image { dest_url, .. }) => {
-                targets.push(dest_url.into_string())
+                targets.push(dest_url.into_string());
             }
             Event::Start(Tag::Heading { .. }) => heading.clear(),
             Event::Text(text) | Event::Code(text) => heading.push_str(&text),
