@@ -32,7 +32,7 @@ pub(crate) async fn measure(table: &mut Table, plane: &ControlPlane) -> Result<(
 /// The time of a list and a write on a new connection.
 async fn command(client: Client) -> Result<Duration> {
     let objects = Api::<ConfigMap>::default_namespaced(client);
-    let empty = Patch::Apply(json!({"apiVersion": "v1", "kind": "ConfigMap"}));
+    let empty = Patch::Apply(json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "bare"}}));
     let start = Instant::now();
     objects.list(&ListParams::default()).await?;
     objects.patch("bare", &PatchParams::apply("hatrack-bench"), &empty).await?;

@@ -24,6 +24,7 @@ use kube::runtime::{WatchStreamExt, watcher};
 use kube::{Client, ResourceExt};
 use serde_json::json;
 use tokio::task::JoinHandle;
+use tokio::time::error::Elapsed;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
 use crate::operator::Operator;
@@ -97,7 +98,14 @@ pub(crate) async fn measure(table: &mut Table, plane: &ControlPlane) -> Result<(
     within("a leader", operator.leads()).await?;
     let mut fleet = Fleet::default();
     for (size, rows) in FLEETS {
-        within("the machines that join", fleet.grow(size, plane, &society)).await?;
+        match within("the machines that join", fleet.grow(size, plane, &society)).await {
+            // That an API server cannot carry so many is a result too.
+            Err(late) if !rows.has_targets && late.is::<Elapsed>() => {
+                table.beside(rows.active, "not reached".to_owned(), format!("they did not all join within {LIMIT:?}"));
+                break;
+            }
+            joined => joined?,
+        }
         within("an operator that knows them", operator.knows_everything()).await?;
         // Everybody renews twice before anything is measured.
         sleep(2 * PERIOD).await;
