@@ -1,5 +1,5 @@
 # The spec is empty, because each apply would reset a field that is written here. `kubectl explain hatpolicy.spec --recursive` lists the
-# fields, and docs/resources.md their defaults.
+# fields, and docs/reference/resources.md their defaults.
 #
 # Do not remove `spec` itself: kubectl would delete it from existing clusters, with their identities.
 apiVersion: society.zeta.io/v1alpha1
