@@ -30,7 +30,7 @@ pub fn install_tls() -> anyhow::Result<()> {
     installed.map_err(|_| anyhow::anyhow!("failed to install the TLS implementation"))
 }
 
-/// TCP connections with `TCP_NODELAY`. Without it, as in kube's own client, a request can wait 40 ms for an acknowledgement.
+/// TCP connections with `TCP_NODELAY`. Without it, as in kube's own client, a small write waits until the one before is acknowledged.
 pub fn tcp() -> HttpConnector {
     let mut tcp = HttpConnector::new();
     tcp.enforce_http(false);
