@@ -36,6 +36,7 @@ let
     static-address = ./host/static-address.nix;
     tpm = ./host/tpm.nix;
     trial = ./fleet/trial.nix;
+    tunnel = ./agent/tunnel.nix;
     updates = ./fleet/updates.nix;
     usb-budget = ./hardware/usb-budget.nix;
     worker = ./classes/worker.nix;

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use hatrack_service::endpoints;
+use hatrack_service::log::FailureLog;
 use hatrack_service::systemd::notify;
 use sd_notify::NotifyState;
 use tokio::net::TcpListener;
@@ -213,6 +214,7 @@ impl Wiring {
             clock: Arc::clone(&self.clock),
             settled_by: Instant::now() + self.config.discovery.settle.get(),
             status: self.publish.clone(),
+            tunnel_trouble: FailureLog::default(),
         }
     }
 

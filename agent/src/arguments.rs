@@ -9,7 +9,7 @@ use hatrack_discover::host::hardware_id::Given;
 use hatrack_discover::nvidia::probe;
 use hatrack_service::log;
 
-use crate::config::{Config, ConfigError, Period};
+use crate::config::{Config, ConfigError, DEFAULT_PATH, Period};
 use crate::unit::Unit;
 
 /// Discovers the hardware of this machine, publishes it as a ClusterNode and wears hats
@@ -42,12 +42,33 @@ Example:
         #[arg(value_enum)]
         name: Unit,
     },
+    /// What sshd runs for the user hatrack-gate, so that wearers reach their phones from other computers
+    #[command(subcommand)]
+    Tunnel(Tunnel),
     /// Read the GPUs from NVML. The agent runs this as a child process, which it can kill if the driver hangs.
     #[command(name = probe::SUBCOMMAND, hide = true)]
     Probe {
         /// Continue until standard input ends
         #[arg(long)]
         watch: bool,
+    },
+}
+
+#[derive(Debug, Subcommand)]
+pub enum Tunnel {
+    /// Print the keys of the Active bindings, each with `gate` as its only command. This is sshd's AuthorizedKeysCommand
+    Keys {
+        /// Configuration file
+        #[arg(long, value_name = "FILE", default_value = DEFAULT_PATH)]
+        config: PathBuf,
+    },
+    /// Serve one adb connection on standard input and output, for the hat and binding in SSH_ORIGINAL_COMMAND
+    Gate {
+        /// Configuration file
+        #[arg(long, value_name = "FILE")]
+        config: PathBuf,
+        /// The public key with which the client has logged in
+        key: String,
     },
 }
 

@@ -2,7 +2,7 @@
 //!
 //! Every period can be configured, so that tests need not wait for a default.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use hatrack_api::cluster_node::{Class, Expects, InvalidName, Profile, check_name};
@@ -17,10 +17,10 @@ use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize};
 
 /// Where the configuration is looked for when no flag names it.
-const DEFAULT_PATH: &str = "/etc/hatrack/agent.toml";
+pub const DEFAULT_PATH: &str = "/etc/hatrack/agent.toml";
 
-/// The adb server's default port (AOSP `packages/modules/adb`, `DEFAULT_ADB_PORT`).
-const ADB_PORT: u16 = 5037;
+/// With adb's default port (AOSP `packages/modules/adb`, `DEFAULT_ADB_PORT`).
+pub const DEFAULT_ADB_SERVER: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 5037);
 
 const LISTEN_PORT: u16 = 9470;
 
@@ -48,6 +48,8 @@ pub enum ConfigError {
     Lease { period: Period, duration: Period },
     #[error("backoff.max ({max}) must not be shorter than backoff.min ({min})")]
     Backoff { min: Period, max: Period },
+    #[error("`{0}`, port {1}, is no address for the tunnel")]
+    Tunnel(String, u16),
     #[error(transparent)]
     Battery(#[from] InvalidLimits),
 }
@@ -72,6 +74,7 @@ impl ConfigError {
             Self::Lifetime(_) => "increase enrollment.lifetime, or remove it",
             Self::Lease { .. } => "set lease.duration to four times lease.period",
             Self::Backoff { .. } => "increase backoff.max, or remove it",
+            Self::Tunnel(..) => "set tunnel.address to a host name or an IP address, and tunnel.port to that of sshd",
             Self::Battery(_) => "correct these keys of [battery], or remove them",
         }
     }
@@ -119,6 +122,9 @@ pub struct Config {
     #[serde(skip_serializing_if = "Intended::is_empty")]
     pub intended: Intended,
     pub wear: Wear,
+    /// Where wearers reach this machine's sshd, to use their phones from other computers. Without this table, the machine has no tunnel.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tunnel: Option<Tunnel>,
 }
 
 impl Default for Config {
@@ -143,6 +149,7 @@ impl Default for Config {
             battery: Limits::default(),
             intended: Intended::default(),
             wear: Wear::default(),
+            tunnel: None,
         }
     }
 }
@@ -391,6 +398,38 @@ impl Default for Wear {
     }
 }
 
+/// The sshd that leads to the phones.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
+pub struct Tunnel {
+    /// Host name or IP address of this machine, as wearers reach it. Default: the name of the ClusterNode.
+    pub address: Option<String>,
+    /// Port of sshd.
+    pub port: u16,
+    /// The public Ed25519 host key of sshd.
+    pub host_key: PathBuf,
+}
+
+impl Default for Tunnel {
+    fn default() -> Self {
+        Self { address: None, port: 22, host_key: PathBuf::from("/etc/ssh/ssh_host_ed25519_key.pub") }
+    }
+}
+
+impl Tunnel {
+    /// The API server would refuse the whole status for a wrong value.
+    fn complete(&mut self, name: &str) -> Result<(), ConfigError> {
+        let address = self.address.get_or_insert_with(|| name.to_owned());
+        let is_name = address.starts_with(|first: char| first.is_ascii_alphanumeric())
+            && address.len() <= 253
+            && address.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-.".contains(&byte));
+        if self.port == 0 || !(is_name || address.parse::<IpAddr>().is_ok()) {
+            return Err(ConfigError::Tunnel(address.clone(), self.port));
+        }
+        Ok(())
+    }
+}
+
 impl Config {
     /// Reads a file, or the default one if none is named.
     pub fn read(file: Option<&Path>) -> Result<Self, ConfigError> {
@@ -431,7 +470,7 @@ impl Config {
         check_name(&self.name).map_err(ConfigError::Name)?;
         let class = self.class.ok_or(ConfigError::NoClass)?;
         if class == Class::PhoneOrchestrator && self.adb.server.is_none() {
-            self.adb.server = Some(SocketAddr::from((Ipv4Addr::LOCALHOST, ADB_PORT)));
+            self.adb.server = Some(DEFAULT_ADB_SERVER);
         }
         if let Some(enrollment) = &self.enrollment {
             if self.api.is_named() {
@@ -457,6 +496,7 @@ impl Config {
             return Err(ConfigError::Backoff { min, max });
         }
         self.battery.check()?;
+        self.tunnel.as_mut().map(|tunnel| tunnel.complete(&self.name)).transpose()?;
         Ok(self)
     }
 }
@@ -586,5 +626,18 @@ mod tests {
         let config = complete(text).unwrap();
         assert_eq!(config.hardware_id, Some(Given::MachineId));
         assert_eq!(complete(&toml::to_string(&config).unwrap()).unwrap(), config);
+    }
+
+    #[test]
+    fn tunnel_needs_an_address_that_the_schema_takes() {
+        let address = |keys: &str| {
+            let config = Config::parse(&format!("name = 'box'\nclass = 'worker'\n[tunnel]\n{keys}")).unwrap();
+            config.complete().ok().and_then(|config| config.tunnel?.address)
+        };
+        assert_eq!(address("").as_deref(), Some("box"));
+        assert_eq!(address("address = 'fd00::2'").as_deref(), Some("fd00::2"));
+        for wrong in ["address = 'box:22'", "address = '-oProxyCommand'", "address = ''", "port = 0"] {
+            assert_eq!(address(wrong), None, "{wrong}");
+        }
     }
 }

@@ -50,6 +50,7 @@ mod reference;
 mod serve;
 mod state;
 mod supervisor;
+mod tunnel;
 mod unit;
 mod wear;
 
@@ -62,7 +63,7 @@ use hatrack_discover::nvidia::probe;
 use hatrack_service::untrusted::clean_lines;
 use hatrack_service::{log, program};
 
-use crate::arguments::{Arguments, Command, Enroll, Run};
+use crate::arguments::{Arguments, Command, Enroll, Run, Tunnel};
 use crate::config::{Config, ConfigError};
 use crate::enroll::EnrollError;
 
@@ -72,6 +73,8 @@ fn main() -> ExitCode {
         Command::Enroll(enroll) => enroll_once(*enroll),
         Command::Check { file } => check(&file),
         Command::Unit { name } => name.print(),
+        Command::Tunnel(Tunnel::Keys { config }) => tunnel::print_keys(&config),
+        Command::Tunnel(Tunnel::Gate { config, key }) => tunnel::gate(&config, &key),
         Command::Probe { watch } => return probe::run(watch),
     };
     program::exit_code(result, hint)

@@ -5,10 +5,12 @@
 
 pub mod plan;
 pub mod status;
+mod tunnel;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use hatrack_api::cluster_node::Tunnel;
 use hatrack_api::{ClusterNode, ClusterNodeStatus};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -46,6 +48,7 @@ pub struct Publisher {
     /// When silent sources no longer delay a write.
     pub settled_by: Instant,
     pub status: watch::Sender<PublishStatus>,
+    pub tunnel_trouble: FailureLog,
 }
 
 /// The last status that was sent, and the API server's version of it.
@@ -133,8 +136,22 @@ impl Publisher {
         Ok(true)
     }
 
-    fn next_step(&self, sent: Option<&Sent>) -> Step {
-        let node = self.store.get();
+    /// Without its host key a tunnel is of no use, and the rest is published.
+    fn tunnel(&mut self) -> Option<Tunnel> {
+        let read = tunnel::read(self.config.tunnel.as_ref()?);
+        match &read {
+            Ok(_) => self.tunnel_trouble.log_end("this machine offers its tunnel again"),
+            Err(error) => self.tunnel_trouble.log(
+                "this machine offers no tunnel: the host key cannot be read",
+                error,
+                Some("set `tunnel.host-key` to the file of sshd's public Ed25519 key"),
+            ),
+        }
+        read.ok()
+    }
+
+    fn next_step(&mut self, sent: Option<&Sent>) -> Step {
+        let (node, tunnel) = (self.store.get(), self.tunnel());
         let Some(observation) = self.observations.borrow().clone() else {
             return Step::Wait("the first hardware scan has not finished yet".to_owned());
         };
@@ -145,6 +162,7 @@ impl Publisher {
             ownership,
             node: if let CachedNode::Present(node) = &node { Some(node) } else { None },
             worn: self.wear.borrow().worn.clone(),
+            tunnel,
             now: self.clock.now(),
             settled: Instant::now() >= self.settled_by,
         };

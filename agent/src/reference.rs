@@ -4,7 +4,7 @@ use hatrack_reference::configuration::{self, File};
 use serde_json::{Value, json};
 
 use crate::arguments::Arguments;
-use crate::config::{Config, Enrollment};
+use crate::config::{Config, Enrollment, Tunnel};
 
 #[test]
 fn commands_page_is_current() {
@@ -20,7 +20,11 @@ fn configuration_page_is_current() {
             introduction: "The agent reads `/etc/hatrack/agent.toml` when it starts. `hatrack-agent check FILE` prints the settings that result.",
             root: "Config",
             sources: &["agent/src/config.rs", "crates/discover/src/phone/battery.rs", classes],
-            defaults: json!(Config { enrollment: Some(Enrollment::default()), ..Config::default() }),
+            defaults: json!(Config {
+                enrollment: Some(Enrollment::default()),
+                tunnel: Some(Tunnel::default()),
+                ..Config::default()
+            }),
         },
         File {
             name: "token.toml",

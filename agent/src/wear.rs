@@ -13,6 +13,7 @@
 //! | [`record`] | what the agent has started, saved before it is done |
 //! | [`targets`] | starts and stops the targets ([`target`]) over D-Bus ([`systemd`], [`unit_signals`]) |
 //! | [`service_files`] | the files that the services of hats read ([`files`]) |
+//! | [`holds`] | keeps a hat from counting as stopped while its tunnel is open |
 //! | [`report`] | `status.worn`, with commands for people ([`manager`]) |
 //!
 //! Each pass compares everything, so a lost signal or a restart loses nothing.
@@ -22,6 +23,7 @@
 
 mod desired;
 mod files;
+mod holds;
 mod manager;
 mod planner;
 mod problems;

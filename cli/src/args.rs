@@ -13,12 +13,13 @@ mod program;
 mod proposals;
 mod token;
 mod values;
+mod wear;
 
 use clap::{Parser, Subcommand, ValueEnum};
 
 pub use self::agents::{Agents, Probe, Signal, Signals};
 pub use self::devices::Devices;
-pub use self::hats::{Bindings, Cosign, Graph, Hats, IdentityOptions, Plan, Release, Schedule, Verdict, Wear, Why};
+pub use self::hats::{Bindings, Cosign, Graph, Hats, IdentityOptions, Plan, Release, Schedule, Verdict, Why};
 pub use self::machines::{Discover, Nodes, Order, Phones, Register, Top, Try};
 pub use self::manifests::{Component, Manifests};
 pub use self::node::{Node, NodeVerb, OneNode, Remove};
@@ -29,6 +30,7 @@ pub use self::program::{Completions, Init, Manual, Mcp, ProbeNvml};
 pub use self::proposals::{ApplyProposals, CreateProposal, Proposal, ProposalVerb, Proposals, ReviewProposal};
 pub use self::token::{CreateToken, ListTokens, RevokeToken, Token, TokenVerb};
 pub use self::values::{SkillFilter, object_key, object_name, signal_type};
+pub use self::wear::{Adb, RequestOptions, Wear};
 
 const EXIT_CODES: &str = "\
 Exit codes: 0 success, 1 the answer is no, 2 error.
@@ -85,6 +87,7 @@ pub enum Command {
     Schedule(Schedule),
     Graph(Graph),
     Wear(Wear),
+    Adb(Adb),
     Release(Release),
     Cosign(Cosign),
     Verdict(Verdict),

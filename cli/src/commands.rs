@@ -1,5 +1,6 @@
 //! The commands, one file each. Commands that list objects share `list` and `watch`.
 
+mod adb;
 mod agents;
 mod bindings;
 mod completions;
@@ -62,7 +63,8 @@ pub fn run(command: Command, printer: &Printer) -> anyhow::Result<ExitCode> {
         Command::Plan(options) => block_on(plan::run(&options, printer)),
         Command::Schedule(options) => block_on(schedule::run(&options, printer)),
         Command::Graph(options) => block_on(graph::run(&options, printer)),
-        Command::Wear(options) => block_on(wear::run(options, printer)),
+        Command::Wear(options) => block_on(wear::run(&options, printer)),
+        Command::Adb(options) => block_on(adb::run(&options, printer)),
         Command::Release(options) => block_on(release::run(&options, printer)),
         Command::Cosign(options) => block_on(cosign::run(&options, printer)),
         Command::Verdict(options) => block_on(verdict::run(&options, printer)),

@@ -98,6 +98,8 @@ impl Permissions {
             ("get", true),
             ("create", wears),
             ("update", judges || !self.cosign.is_empty()),
+            // For the heartbeat.
+            ("patch", wears),
             ("delete", wears || judges),
         ];
         verbs.into_iter().filter_map(|(verb, is_needed)| is_needed.then_some(verb)).collect()

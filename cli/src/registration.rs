@@ -156,6 +156,7 @@ impl Registration {
             devices: Some(inventory.devices),
             storage: Some(inventory.storage),
             interfaces: Some(inventory.interfaces),
+            tunnel: before.and_then(|status| status.tunnel.clone()),
             hats: before.and_then(|status| status.hats.clone()),
             worn: before.and_then(|status| status.worn.clone()),
             summary: Some(Summary { hats, ..self.inventory.summary() }),

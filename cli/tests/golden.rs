@@ -6,6 +6,7 @@
 mod golden {
     mod agents;
     mod clock;
+    mod device_counts;
     mod devices;
     mod errors;
     mod examples;

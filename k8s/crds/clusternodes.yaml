@@ -334,6 +334,12 @@ spec:
                         it, and the entry stays until the agent reports `Stopped`.
                       maxLength: 16
                       type: string
+                    tunnelKey:
+                      description: "`spec.tunnelKey` of the binding, while the hat has `tunnel`."
+                      maxLength: 80
+                      nullable: true
+                      pattern: ^ssh-ed25519 [A-Za-z0-9+/]{68}$
+                      type: string
                     wearer:
                       description: SPIFFE id of the wearer.
                       maxLength: 512
@@ -618,6 +624,34 @@ spec:
                 - architecture
                 - cpu
                 - kernelVersion
+                type: object
+                x-kubernetes-map-type: atomic
+              tunnel:
+                description: >-
+                  Where wearers reach their phones from other computers. Absent if the machine
+                  has no tunnel.
+                nullable: true
+                properties:
+                  address:
+                    description: Host name or IP address.
+                    maxLength: 253
+                    pattern: ^[A-Za-z0-9:][-A-Za-z0-9.:]*$
+                    type: string
+                  hostKey:
+                    description: Public host key. Clients accept no other.
+                    maxLength: 80
+                    pattern: ^ssh-ed25519 [A-Za-z0-9+/]{68}$
+                    type: string
+                  port:
+                    description: TCP port.
+                    format: int32
+                    maximum: 65535.0
+                    minimum: 1.0
+                    type: integer
+                required:
+                - address
+                - hostKey
+                - port
                 type: object
                 x-kubernetes-map-type: atomic
               worn:

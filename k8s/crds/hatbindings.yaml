@@ -88,12 +88,62 @@ spec:
                 x-kubernetes-list-map-keys:
                 - spiffeID
                 x-kubernetes-list-type: map
+              devices:
+                description: |-
+                  Lower counts for entries of the hat's `requirements.devices`. The request waits if it names another entry or a higher count. Immutable as
+                  `nodeName` is.
+                items:
+                  description: The number of devices for one device request of the hat.
+                  properties:
+                    count:
+                      description: Number of devices.
+                      format: int64
+                      maximum: 64.0
+                      minimum: 1.0
+                      type: integer
+                    name:
+                      description: Name of the entry in the hat's `requirements.devices`.
+                      maxLength: 63
+                      minLength: 1
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                      type: string
+                  required:
+                  - count
+                  - name
+                  type: object
+                maxItems: 8
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
               hat:
                 description: Name of the hat. Immutable.
                 maxLength: 63
                 minLength: 1
                 pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                 type: string
+              heartbeat:
+                description: >-
+                  Ties the binding to a program that runs, such as `hatrack wear` with a command.
+                  It can be removed, but not added later.
+                nullable: true
+                properties:
+                  at:
+                    description: Time of the last sign by the program's clock. Only a change of it matters.
+                    format: date-time
+                    nullable: true
+                    type: string
+                  graceSeconds:
+                    description: >-
+                      Seconds without a change of `at`, on the operator's clock, after which the
+                      operator deletes the binding. Immutable.
+                    format: int64
+                    maximum: 86400.0
+                    minimum: 1.0
+                    type: integer
+                required:
+                - graceSeconds
+                type: object
               nodeName:
                 description: |-
                   Name of the only ClusterNode on which the hat may be worn. The request waits while this node does not fit. It has no effect for a hat
@@ -110,6 +160,14 @@ spec:
                   queue is ordered by `metadata.creationTimestamp`.
                 format: date-time
                 nullable: true
+                type: string
+              tunnelKey:
+                description: |-
+                  Public ssh key whose holder may use the wearer's phones from another computer while the binding is Active. The request waits unless the
+                  hat has `tunnel`, and gets only a node with `status.tunnel`. Immutable as `nodeName` is.
+                maxLength: 80
+                nullable: true
+                pattern: ^ssh-ed25519 [A-Za-z0-9+/]{68}$
                 type: string
               verdicts:
                 description: |-
@@ -199,6 +257,12 @@ spec:
               rule: self.wearer == oldSelf.wearer
             - message: "spec.nodeName is immutable: delete the binding and ask anew"
               rule: "has(self.nodeName) ? (has(oldSelf.nodeName) && self.nodeName == oldSelf.nodeName) : (!has(oldSelf.nodeName) || (has(self.cosignedBy) ? self.cosignedBy.size() : 0) > (has(oldSelf.cosignedBy) ? oldSelf.cosignedBy.size() : 0) || (has(self.verdicts) ? self.verdicts.size() : 0) > (has(oldSelf.verdicts) ? oldSelf.verdicts.size() : 0))"
+            - message: "spec.devices is immutable: delete the binding and ask anew"
+              rule: "has(self.devices) ? (has(oldSelf.devices) && self.devices == oldSelf.devices) : (!has(oldSelf.devices) || (has(self.cosignedBy) ? self.cosignedBy.size() : 0) > (has(oldSelf.cosignedBy) ? oldSelf.cosignedBy.size() : 0) || (has(self.verdicts) ? self.verdicts.size() : 0) > (has(oldSelf.verdicts) ? oldSelf.verdicts.size() : 0))"
+            - message: "spec.tunnelKey is immutable: delete the binding and ask anew"
+              rule: "has(self.tunnelKey) ? (has(oldSelf.tunnelKey) && self.tunnelKey == oldSelf.tunnelKey) : (!has(oldSelf.tunnelKey) || (has(self.cosignedBy) ? self.cosignedBy.size() : 0) > (has(oldSelf.cosignedBy) ? oldSelf.cosignedBy.size() : 0) || (has(self.verdicts) ? self.verdicts.size() : 0) > (has(oldSelf.verdicts) ? oldSelf.verdicts.size() : 0))"
+            - message: spec.heartbeat cannot be added later, and its graceSeconds is immutable
+              rule: "!has(self.heartbeat) || (has(oldSelf.heartbeat) && self.heartbeat.graceSeconds == oldSelf.heartbeat.graceSeconds)"
             - message: "spec.cosignedBy is append-only: a co-signature cannot be taken back"
               rule: "!has(oldSelf.cosignedBy) || (has(self.cosignedBy) && oldSelf.cosignedBy.all(o, self.cosignedBy.exists(n, n.spiffeID == o.spiffeID)))"
             - message: "spec.verdicts is append-only: a verdict cannot be taken back, add a Restore"

@@ -291,10 +291,18 @@ spec:
                     nullable: true
                     type: integer
                 type: object
+              tunnel:
+                description: >-
+                  Whether a wearer may use its phones from another computer, through ssh. Taking
+                  it away closes the open tunnels.
+                nullable: true
+                type: boolean
             type: object
             x-kubernetes-validations:
             - message: "a quorum-gated hat without authority.namespaces holds in the whole cluster, system namespaces included, where nobody is given secrets, pods/exec, pods/attach, pods/ephemeralcontainers or nodes/proxy: name its namespaces"
               rule: "!has(self.throttles) || !has(self.throttles.quorumGated) || !self.throttles.quorumGated || !has(self.authority) || (has(self.authority.namespaces) && self.authority.namespaces.size() > 0) || !has(self.authority.rules) || !self.authority.rules.exists(r, r.resources.exists(x, x in ['secrets', 'pods/exec', 'pods/attach', 'pods/ephemeralcontainers', 'nodes/proxy']))"
+            - message: "a tunnel leads only to phones: add an entry with the class phone to requirements.devices"
+              rule: "!has(self.tunnel) || !self.tunnel || (has(self.requirements) && has(self.requirements.devices) && self.requirements.devices.exists(d, d.class == 'phone'))"
           status:
             description: Observed state of the hat, written by the operator.
             nullable: true

@@ -9,7 +9,7 @@ rules:
   - apiGroups: [society.zeta.io]
     resources: [clusternodes, hats, hatpolicies]
     verbs: [get, list, watch]
-  # Patch is for the finalizer, delete for bindings whose ttlSecondsAfterEnd is over.
+  # Patch is for the finalizer, delete for bindings whose ttlSecondsAfterEnd is over or whose heartbeat has stopped.
   - apiGroups: [society.zeta.io]
     resources: [hatbindings]
     verbs: [get, list, watch, patch, delete]

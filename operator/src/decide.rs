@@ -145,7 +145,10 @@ impl Decider {
     /// Runs until it is aborted.
     pub async fn run(mut self) {
         let mut conflicts = 0;
-        self.cache.update_own(|state| state.world.retry_all());
+        self.cache.update_own(|state| {
+            state.world.retry_all();
+            state.world.restart_heartbeats(since_boot());
+        });
         loop {
             if let Ok(Err(_)) = timeout(UNSYNCED_PERIOD, self.changes.wait_for(ClusterState::is_synced)).await {
                 return;

@@ -71,6 +71,11 @@ impl Cluster {
     }
 
     async fn with_machine(machine: MachineCopy) -> Self {
+        Self::with_agent(TempDir::new().unwrap(), machine, "unix:path=/nowhere", "").await
+    }
+
+    /// The agent has its files in `folder`, its systemd at `bus`, and these further tables in its configuration.
+    pub async fn with_agent(folder: TempDir, machine: MachineCopy, bus: &str, tables: &str) -> Self {
         let plane = ControlPlane::private(Options { audit: false, ..Options::default() }).await.unwrap();
         plane.install(Path::new(MANIFESTS)).await.unwrap();
         let admin = plane.admin().await.unwrap();
@@ -80,11 +85,10 @@ impl Cluster {
         let (role, binding) = access::node(&name);
         create::<ClusterRole>(Api::all(admin.clone()), json!(role)).await;
         create::<ClusterRoleBinding>(Api::all(admin.clone()), json!(binding)).await;
-        let folder = TempDir::new().unwrap();
         let certificate = plane.client_certificate("society:operator", &[], Duration::from_hours(1)).unwrap();
         let operator = programs::operator(folder.path(), &plane.kubeconfig_for(&certificate).unwrap());
         let kubeconfig = plane.kubeconfig_for(&plane.node_identity(&name).unwrap()).unwrap();
-        let agent = programs::agent(folder.path(), &name, machine.path(), &kubeconfig);
+        let agent = programs::agent(folder.path(), &name, machine.path(), &kubeconfig, bus, tables);
         agent.ready().await;
         operator.ready().await;
         let cluster = Self { plane, operator, agent, name, admin, namespace, hat, machine, folder };

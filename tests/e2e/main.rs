@@ -3,6 +3,7 @@
 //! * `people`: who asks, wears, vouches, judges and looks is told what happens.
 //! * `access`: an administrator adds and removes people.
 //! * `tutorial`: the commands of `docs/tutorial.md` do what it says.
+//! * `tunnel`: phones come to the wearer's computer, through a real sshd and adb.
 //! * `files`: damaged and oversized files.
 //! * `society`: AI agents run, remember, signal and propose.
 //! * `faults`: the servers of the control plane die, are away and come back with what they once held. After each fault the object is
@@ -32,4 +33,5 @@ mod society {
     mod workloads;
 }
 mod transcript;
+mod tunnel;
 mod tutorial;

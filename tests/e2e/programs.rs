@@ -36,16 +36,16 @@ pub fn patient_operator(folder: &Path, kubeconfig: &Path) -> Program {
     start("hatrack-operator", folder, &text)
 }
 
-/// Starts the agent of the machine below `root`, which has no service manager. After an outage it comes back later than the operator.
-pub fn agent(folder: &Path, name: &str, root: &Path, kubeconfig: &Path) -> Program {
+/// Starts the agent of the machine below `root`, which has a service manager if `bus` is one. After an outage it comes back later than the operator.
+pub fn agent(folder: &Path, name: &str, root: &Path, kubeconfig: &Path, bus: &str, tables: &str) -> Program {
     let text = format!(
         "name = \"{name}\"\nclass = \"gpu-worker\"\nroot = \"{}\"\nstate-dir = \"{state}/state\"\nlisten = \"127.0.0.1:0\"\n\
          [api]\nrequest-timeout = \"2s\"\nkubeconfig = \"{}\"\n\
          [lease]\nperiod = \"1500ms\"\nduration = \"{LEASE}\"\n\
          [discovery]\ncoalesce = \"5ms\"\nfull-pass = \"1h\"\n\
          [nvml]\nmode = \"off\"\n\
-         [wear]\nfolder = \"{state}/hats\"\nbus = \"unix:path=/nowhere\"\nfence-wait = \"200ms\"\n\
-         [backoff]\nmin = \"20ms\"\nmax = \"2s\"\n",
+         [wear]\nfolder = \"{state}/hats\"\nbus = \"{bus}\"\nfence-wait = \"200ms\"\n\
+         [backoff]\nmin = \"20ms\"\nmax = \"2s\"\n{tables}",
         root.display(),
         kubeconfig.display(),
         state = folder.display(),

@@ -134,7 +134,10 @@ let
       phones.phone-orchestrator = [
         layouts.single-disk-encrypted
         (static "enp3s0")
-        { hatrack.usb.switchedHubs = [ "2109:2817" ]; }
+        {
+          hatrack.tunnel.enable = true;
+          hatrack.usb.switchedHubs = [ "2109:2817" ];
+        }
       ];
     };
     aarch64-linux = {

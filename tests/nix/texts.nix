@@ -338,8 +338,19 @@ let
     ]
   );
 
+  withTunnel = self.nixosConfigurations.phones-1.extendModules {
+    modules = [ { hatrack.tunnel.enable = true; } ];
+  };
+  tunnel = {
+    "tunnel/agent.json" = json withTunnel.config.hatrack.agent.settings;
+    "tunnel/hatrack-tunnel-keys" = withTunnel.config.environment.etc."ssh/hatrack-tunnel-keys".text;
+    # What follows the last Match, so that a setting behind the block would show.
+    "tunnel/sshd.conf" =
+      "Match " + lib.last (lib.splitString "\nMatch " withTunnel.config.services.openssh.extraConfig);
+  };
+
   nodes = lib.mapAttrs' (name: text: lib.nameValuePair "nodes/${name}.yaml" text) (
     self.lib.clusterNodes self.nixosConfigurations
   );
 in
-texts // machines // layouts // society // fleet // nodes // import ./repair.nix self
+texts // machines // layouts // society // fleet // tunnel // nodes // import ./repair.nix self

@@ -1,6 +1,6 @@
 //! Decides the next write to the ClusterNode. It has no I/O.
 
-use hatrack_api::cluster_node::{Class, WornHat};
+use hatrack_api::cluster_node::{Class, Tunnel, WornHat};
 use hatrack_api::{CLASS_LABEL, ClusterNode, ClusterNodeStatus, GROUP, VERSION};
 use hatrack_discover::condition::Declared;
 use jiff::Timestamp;
@@ -20,6 +20,7 @@ pub struct Inputs<'a> {
     pub node: Option<&'a ClusterNode>,
     /// `status.worn`; `None` until the assigned hats are known.
     pub worn: Option<Vec<WornHat>>,
+    pub tunnel: Option<Tunnel>,
     pub now: Timestamp,
     /// Whether `discovery.settle` is over: then silent sources no longer delay a write.
     pub settled: bool,
@@ -71,6 +72,7 @@ fn status_step(inputs: &Inputs, node: &ClusterNode, class: Class) -> Step {
     let declared = Declared { class, profile: inputs.config.profile };
     let name = &inputs.config.name;
     let desired = status::desired(name, observation.inventory(), node, worn, declared, inputs.now);
+    let desired = ClusterNodeStatus { tunnel: inputs.tunnel.clone(), ..desired };
     let current = node.status.as_ref().map(status::ours).unwrap_or_default();
     if status::same(&desired, &current) {
         return Step::UpToDate;
@@ -127,7 +129,16 @@ mod tests {
     fn step(observation: &Observation, ownership: Ownership, node: Option<&ClusterNode>, settled: bool) -> Step {
         let config = Config { name: "a".to_owned(), class: Some(Class::Worker), ..Config::default() };
         let now = "2026-01-01T00:00:00Z".parse().unwrap();
-        next_step(&Inputs { config: &config, observation, ownership, node, worn: Some(Vec::new()), now, settled })
+        next_step(&Inputs {
+            config: &config,
+            observation,
+            ownership,
+            node,
+            worn: Some(Vec::new()),
+            tunnel: None,
+            now,
+            settled,
+        })
     }
 
     #[test]

@@ -26,6 +26,7 @@ pub fn desired(
         devices: Some(inventory.devices.clone()),
         storage: Some(inventory.storage.clone()),
         interfaces: Some(inventory.interfaces.clone()),
+        tunnel: None,
         hats: None,
         worn: (!worn.is_empty()).then(|| worn.to_vec()),
         summary: Some(inventory.summary()),

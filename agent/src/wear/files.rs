@@ -12,7 +12,7 @@ use serde_json::json;
 use super::wearer_id::WearerId;
 
 /// Services read the files through the group `hatrack`.
-const MODE: u32 = 0o640;
+pub const MODE: u32 = 0o640;
 
 /// The content of both files of a binding.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,10 +41,13 @@ pub fn texts(node: &str, assignment: &HatAssignment, devices: &[&Device], transi
     let environment = variables
         .filter(|(_, value)| !value.chars().any(char::is_control))
         .fold(String::new(), |text, (name, value)| text + &format!("{name}={}\n", quoted(&value)));
-    let document = json!({
+    let mut document = json!({
         "hat": assignment.name, "binding": assignment.binding, "wearer": assignment.wearer, "phase": phase,
         "expiresAt": expires, "fencingToken": transitions, "devices": devices,
     });
+    if let Some(key) = &assignment.tunnel_key {
+        document["tunnelKey"] = json!(key);
+    }
     Texts { environment, json: format!("{document:#}\n") }
 }
 

@@ -76,6 +76,9 @@ pub struct Record {
     pub ordered: bool,
     /// Whether units with the UID of this binding as instance name were running.
     pub has_own_units: bool,
+    /// Whether only its hold keeps the hat from having stopped.
+    #[serde(skip)]
+    pub is_held: bool,
     /// The reported state and its start.
     pub reported: Option<(WornState, Time)>,
 }
@@ -91,6 +94,7 @@ impl Record {
             ending_since: None,
             ordered: false,
             has_own_units: false,
+            is_held: false,
             reported: None,
         }
     }

@@ -5,9 +5,9 @@ use std::path::PathBuf;
 
 use hatrack_api::cluster_node::{Device, HatAssignment};
 
-use super::files;
 use super::record::{Record, RecordFile, Stage};
 use super::wearer_id::WearerId;
+use super::{files, holds};
 use crate::observe::Observation;
 
 /// The files of all wearers on this node.
@@ -31,7 +31,10 @@ impl ServiceFiles {
         let devices: Vec<&Device> = assigned_devices(observation, &record.assignment).collect();
         let is_ending = record.stage == Stage::Ending;
         let texts = files::texts(&self.node, &record.assignment, &devices, record.transitions, is_ending);
+        // Not before the units have started: they may still be cleaning the phones.
+        let has_tunnel = record.assignment.tunnel_key.is_some() && record.stage == Stage::Worn;
         files::write(&self.folder, &id, &texts)
+            .and_then(|()| if has_tunnel { holds::offer(&self.folder, &id) } else { Ok(()) })
             .map_err(|error| format!("failed to write the files of {} in {}: {error}", id.hat, self.folder.display()))
     }
 

@@ -17,7 +17,7 @@ use super::problems::Problems;
 use super::record::{RecordStore, Stage};
 use super::service_files::ServiceFiles;
 use super::targets::Targets;
-use super::{WearStatus, report};
+use super::{WearStatus, holds, report};
 use crate::clock::{Clock, since_boot};
 use crate::config::Config;
 use crate::lease::LeaseStatus;
@@ -97,9 +97,12 @@ impl Wearer {
     async fn reconcile(&mut self) -> bool {
         let before = self.stages();
         let (assigned, lease) = (self.assigned(), self.inputs.lease.borrow().clone());
+        // An earlier agent may have saved a hat as ended before it looked at the hold.
+        holds::keep_held(&self.files.folder, &mut self.store.current);
         self.planner.plan(&mut self.store.current, assigned, &lease, &self.clock, &self.files);
         self.report();
         self.problems.common = self.act().await.err();
+        holds::keep_held(&self.files.folder, &mut self.store.current);
         self.remove_ended();
         for (problem, hint) in self.problems.each() {
             self.trouble.log("hats cannot be started or stopped", &Problem(problem.to_owned()), Some(hint));
@@ -188,7 +191,7 @@ impl Wearer {
         let deadline = self.planner.next.map(|at| at.saturating_sub(now).min(LONGEST_WAIT));
         let retry = (!self.problems.is_empty()).then_some(self.retry);
         let check = self.targets.next_check(&self.store.current);
-        let limit = [deadline, retry, check].into_iter().flatten().min();
+        let limit = [deadline, retry, check, holds::next_check(&self.store.current, now)].into_iter().flatten().min();
         let Self { inputs: Inputs { node, observations, lease }, targets, .. } = self;
         tokio::select! {
             Ok(()) = node.changed() => {}

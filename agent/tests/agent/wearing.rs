@@ -169,6 +169,52 @@ async fn service_gets_its_environment_and_is_stopped_once_inactive() {
 }
 
 #[tokio::test]
+async fn hat_has_not_stopped_while_its_hold_is_locked() {
+    if !is_root("systemd") {
+        return;
+    }
+    let folder = tempfile::tempdir().unwrap();
+    let clean = folder.path().join("clean");
+    let cleaning = format!("/bin/sh -c 'while [ ! -e {} ]; do sleep 0.02; done'", clean.display());
+    let test = WearTest::new(&format!("Type=oneshot\nRemainAfterExit=yes\nExecStart={cleaning}")).await;
+    let agent = test.setup(test.bench.direct()).start();
+    agent.ready().await;
+    let mut entry = test.entry("binding-1");
+    entry["tunnelKey"] = json!(format!("ssh-ed25519 {}", "A".repeat(68)));
+    test.assign(&[entry.clone()]).await;
+    test.manager.until(&test.service(), "activating").await;
+    let file = test.folder().join(&test.hat).join("binding-1.json");
+    assert!(!file.with_extension("hold").exists(), "nobody passes the gate while the phones are cleaned");
+    fs::write(clean, "").unwrap();
+    test.worn("binding-1", WornState::Running).await;
+    until("the hold", || file.with_extension("hold").exists()).await;
+    let hold = fs::File::open(file.with_extension("hold")).unwrap();
+    hold.lock_shared().unwrap();
+
+    entry["phase"] = json!("Released");
+    test.assign(&[entry]).await;
+    let is_held = |node: &ClusterNode| {
+        let worn = worn(node, "binding-1").unwrap();
+        assert_ne!(worn.state, WornState::Stopped);
+        worn.message == "waiting for its tunnel to close"
+    };
+    test.bench.node_until("the hold", is_held).await;
+    assert_eq!(test.manager.property(&test.service(), "ActiveState"), "inactive", "a hold delays no unit");
+    assert_eq!(serde_json::from_slice::<Value>(&fs::read(&file).unwrap()).unwrap()["phase"], "Ending");
+    // As if it had been killed after the units had stopped, and before it looked at the hold.
+    agent.stop().await;
+    let records = test.folder().join(".kept.json");
+    fs::write(&records, fs::read_to_string(&records).unwrap().replace("\"Ending\"", "\"Ended\"")).unwrap();
+    let agent = test.setup(test.bench.direct()).start();
+    agent.ready().await;
+    assert!(is_held(&test.bench.node().await) && file.exists());
+
+    drop(hold);
+    test.worn("binding-1", WornState::Stopped).await;
+    until("the removal of its files", || !test.folder().join(&test.hat).exists()).await;
+}
+
+#[tokio::test]
 async fn device_never_has_two_wearers() {
     if !is_root("systemd") {
         return;

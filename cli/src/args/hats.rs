@@ -1,17 +1,12 @@
 //! Commands about hats.
 
-use std::time::Duration;
-
 use clap::builder::PossibleValue;
 use clap::{Args, ValueEnum};
 use hatrack_api::hat_binding::{ServiceAccountRef, VerdictAction};
 use jiff::Timestamp;
 
 use super::options::{ClusterOptions, LastKnownOption, OutputOptions};
-use super::values::{
-    SkillFilter, Until, binding_name, duration, node_name, object_name, seconds, service_account, skill, time,
-    time_or_duration,
-};
+use super::values::{SkillFilter, Until, binding_name, object_name, service_account, skill, time, time_or_duration};
 
 /// List the hats with their wearers, terms and waiting requests.
 ///
@@ -191,63 +186,6 @@ pub struct Graph {
     pub cluster: ClusterOptions,
     #[command(flatten)]
     pub last_known: LastKnownOption,
-}
-
-/// Request a hat, or run a command while wearing it.
-///
-/// You request the hat for yourself, with the SPIFFE id that HatPolicy `default` assigns to your user, or for a service account. If you
-/// have already requested the hat, nothing changes.
-///
-/// With a command, hatrack makes a new request, waits until the hat is worn, runs the command, and takes the hat off. If the hat needs a
-/// node, the request is for this machine. If the hat ends first, the command gets SIGTERM, then SIGKILL. The exit code is that of the
-/// command. Its environment contains HATRACK_HAT, HATRACK_WEARER and HATRACK_BINDING and, if they apply, HATRACK_NODE, HATRACK_DEVICES,
-/// HATRACK_DEVICE_NODES, HATRACK_EXPIRES_AT, NVIDIA_VISIBLE_DEVICES, CUDA_VISIBLE_DEVICES, ANDROID_SERIAL and HATRACK_ANDROID_SERIALS.
-#[derive(Debug, Args)]
-#[command(after_help = "\
-Examples:
-  hatrack wear observer
-  hatrack wear trainer --node gpu-2
-  hatrack wear trainer --timeout 10m -- python train.py
-  hatrack wear repair -n farm --as-service-account farm/ci --with-credentials -- ./repair-phones")]
-pub struct Wear {
-    /// Name of the hat
-    #[arg(value_name = "HAT", value_parser = object_name)]
-    pub hat: String,
-
-    /// Command to run while the hat is worn, with its arguments
-    #[arg(last = true, value_name = "COMMAND")]
-    pub command: Vec<String>,
-
-    /// Wear the hat only on this node [default: the best that fits; with a command, this machine]
-    #[arg(long, value_name = "NAME", value_parser = node_name)]
-    pub node: Option<String>,
-
-    /// Run the command with a kubeconfig of the service account instead of yours; needs the permission to request its token
-    #[arg(long, requires = "command", requires = "as_service_account")]
-    pub with_credentials: bool,
-
-    /// Maximum time to wait for the hat, such as `90s` or `10m`; unlimited if not given
-    #[arg(long, value_name = "DURATION", value_parser = duration)]
-    pub timeout: Option<Duration>,
-
-    /// Seconds between SIGTERM and SIGKILL when the hat ends
-    #[arg(long, value_name = "SECONDS", default_value = "30", value_parser = seconds)]
-    pub stop_timeout: Duration,
-
-    /// Name of the binding [default: the name of the hat with a random suffix]
-    #[arg(long, value_name = "NAME", value_parser = object_name)]
-    pub name: Option<String>,
-
-    /// Namespace of the binding [default: that of the kubeconfig; in a folder `default`]
-    #[arg(short, long, value_name = "NAME", value_parser = object_name)]
-    pub namespace: Option<String>,
-
-    #[command(flatten)]
-    pub identity: IdentityOptions,
-    #[command(flatten)]
-    pub cluster: ClusterOptions,
-    #[command(flatten)]
-    pub output: OutputOptions,
 }
 
 /// Take a hat off, or withdraw a request.

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use hatrack_api::cluster_node::{Class, Expects, Profile, check_name};
-use hatrack_api::hat::Level;
-use hatrack_api::hat_binding::ServiceAccountRef;
+use hatrack_api::hat::{Level, MAX_DEVICES};
+use hatrack_api::hat_binding::{DeviceCount, ServiceAccountRef};
 use hatrack_api::{GROUP, HatBinding};
 use jiff::Timestamp;
 use jiff::civil::DateTime;
@@ -64,6 +64,16 @@ pub fn expects(text: &str) -> Result<Expects, String> {
         }
     }
     Ok(expects)
+}
+
+/// A number of devices: `phones=5`.
+pub fn device_count(text: &str) -> Result<DeviceCount, String> {
+    let (name, count) = text.split_once('=').ok_or("must be NAME=COUNT, such as `phones=5`")?;
+    let count = count.parse().ok().filter(|count| (1..=MAX_DEVICES).contains(count));
+    Ok(DeviceCount {
+        name: name.to_owned(),
+        count: count.ok_or(format!("the count must be between 1 and {MAX_DEVICES}"))?,
+    })
 }
 
 /// A skill that a hat must have.

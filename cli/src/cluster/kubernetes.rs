@@ -3,6 +3,7 @@
 mod account;
 mod binding_change;
 mod certificates;
+mod heartbeat;
 mod node_change;
 mod people;
 pub mod quotas;
@@ -456,12 +457,11 @@ impl Kubernetes {
         created.map_err(failed("create the binding"))
     }
 
-    /// Whether the API server would store `spec.nodeName` of a request. It drops the fields that an older resource type lacks.
-    pub async fn keeps_node_of(&self, request: &HatRequest) -> Result<bool, Error> {
+    /// The binding that the API server would store for a request. It drops the fields that an older resource type lacks.
+    pub async fn dry_run(&self, request: &HatRequest) -> Result<HatBinding, Error> {
         let params = PostParams { dry_run: true, field_manager: Some(FIELD_MANAGER.to_owned()) };
         let bindings: Api<HatBinding> = Api::namespaced(self.client.clone(), &request.namespace);
-        let tried = bindings.create(&params, &request.binding()).await.map_err(failed("create the binding"))?;
-        Ok(tried.spec.node_name == request.node)
+        bindings.create(&params, &request.binding()).await.map_err(failed("create the binding"))
     }
 
     /// Deletes a binding, but not a newer one of the same name.

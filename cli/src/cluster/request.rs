@@ -1,12 +1,14 @@
 //! A new request for a hat.
 
+use std::time::Duration;
+
 use hatrack_api::HatBinding;
-use hatrack_api::hat_binding::{HatBindingSpec, ServiceAccountRef, Wearer};
+use hatrack_api::hat_binding::{DeviceCount, HatBindingSpec, Heartbeat, ServiceAccountRef, Wearer};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::clock;
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct HatRequest {
     pub namespace: String,
     /// Name of the binding. If absent, it is generated from the name of the hat.
@@ -18,14 +20,31 @@ pub struct HatRequest {
     pub account: Option<ServiceAccountRef>,
     /// The only node on which the hat may be worn.
     pub node: Option<String>,
+    /// Lower counts than those of the hat.
+    pub devices: Vec<DeviceCount>,
+    pub tunnel_key: Option<String>,
+    /// How long the heartbeat may stop. Without it, the binding has none.
+    pub grace: Option<Duration>,
 }
 
 impl HatRequest {
     pub fn binding(&self) -> HatBinding {
         let wearer = Wearer { spiffe_id: self.spiffe_id.clone(), service_account_ref: self.account.clone() };
         let requested_at = Some(Time(clock::now()));
-        let (hat, node_name) = (self.hat.clone(), self.node.clone());
-        let spec = HatBindingSpec { hat, wearer, node_name, requested_at, ..HatBindingSpec::default() };
+        let heartbeat = self.grace.map(|grace| Heartbeat {
+            at: requested_at.clone(),
+            grace_seconds: grace.as_secs().try_into().unwrap_or(i64::MAX),
+        });
+        let spec = HatBindingSpec {
+            hat: self.hat.clone(),
+            wearer,
+            node_name: self.node.clone(),
+            devices: self.devices.clone(),
+            tunnel_key: self.tunnel_key.clone(),
+            heartbeat,
+            requested_at,
+            ..HatBindingSpec::default()
+        };
         let mut binding = HatBinding::new("", spec);
         binding.metadata.name.clone_from(&self.name);
         binding.metadata.generate_name = self.name.is_none().then(|| format!("{}-", self.hat));

@@ -70,6 +70,7 @@ impl Snapshot {
         for binding in &self.bindings {
             world.observe_binding(initialized(binding.clone()), now.steady);
         }
+        world.assume_heartbeats();
         self.renew_leases(&mut world, now);
         if self.is_folder {
             self.fence_deleted_nodes(&mut world, now);

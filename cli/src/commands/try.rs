@@ -80,7 +80,7 @@ fn request_hats(folder: &Folder, hats: &[String]) -> anyhow::Result<()> {
             hat: hat.clone(),
             spiffe_id: spiffe_id(&policy, folder::NAMESPACE, who),
             account: Some(ServiceAccountRef { namespace: folder::NAMESPACE.to_owned(), name: who.to_owned() }),
-            node: None,
+            ..HatRequest::default()
         })?;
     }
     Ok(())

@@ -222,6 +222,7 @@ fn facts(hat: &Hat, snapshot: &Snapshot, layout: Layout, now: Timestamp) -> Stri
         ("problems", problems(hat, &snapshot.world(snapshot::now()), &troubles, now)),
         ("allows", allows(&spec.authority, limits.quorum.is_some())),
         ("needs", needs(spec.requirements.as_ref()).join("; ")),
+        ("tunnel", if spec.has_tunnel() { "its phones can be used from any computer" } else { "" }.to_owned()),
         ("wearers", spec.max_wearers.map(|max| format!("at most {max}")).unwrap_or_default()),
         ("co-signers", limits.quorum.map(|size| size.to_string()).unwrap_or_default()),
         (

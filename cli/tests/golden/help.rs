@@ -36,6 +36,7 @@ fn every_command_has_help() {
         "schedule",
         "graph",
         "wear",
+        "adb",
         "release",
         "cosign",
         "verdict",
@@ -106,6 +107,7 @@ fn completions_and_manual_pages_cover_every_command() {
         std::fs::read_dir(session.folder().join("pages")).unwrap().map(|page| page.unwrap().file_name()).collect();
     pages.sort();
     let commands = [
+        "-adb",
         "-agents",
         "-bindings",
         "-completions",

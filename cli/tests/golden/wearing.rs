@@ -274,3 +274,14 @@ fn wear_says_if_nobody_gets_the_authority() {
         assert_eq!((code, has_remedy), (0, is_said), "{rest}: {err}");
     }
 }
+
+#[test]
+fn a_forecast_assumes_that_heartbeats_go_on() {
+    let session = Session::new();
+    let mut request = society::binding("ide", "plain", "ada", json!({}));
+    request["spec"]["heartbeat"] = json!({"graceSeconds": 120});
+    let objects = [policy(), hat("plain", json!({})), request];
+    society::write(&session.folder().join("lab"), &objects);
+    let plan = String::from_utf8(session.command("plan --cluster lab -o json").output().unwrap().stdout).unwrap();
+    assert!(plan.contains("Admitted") && !plan.contains("SwapOff"), "{plan}");
+}

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 pub use device::{Attribute, Capacity, Device, DeviceClass, Health, HealthState, attribute, capacity};
 pub use status::{
     AddOn, Board, ClusterNodeStatus, Cpu, Disk, HatAssignment, Identity, Interface, NixosSystem, Summary, System,
-    WornHat, WornState, summarize_hats,
+    Tunnel, WornHat, WornState, summarize_hats,
 };
 
 /// The old name of [`summarize_hats`].

@@ -50,6 +50,9 @@ pub const MAX_DEVICES: i64 = 64;
     !self.authority.rules.exists(r, r.resources.exists(x, x in ['secrets', 'pods/exec', 'pods/attach', 'pods/ephemeralcontainers', 'nodes/proxy']))")
     .message("a quorum-gated hat without authority.namespaces holds in the whole cluster, system namespaces included, where nobody is given \
         secrets, pods/exec, pods/attach, pods/ephemeralcontainers or nodes/proxy: name its namespaces"))]
+#[x_kube(validation = Rule::new("!has(self.tunnel) || !self.tunnel || \
+    (has(self.requirements) && has(self.requirements.devices) && self.requirements.devices.exists(d, d.class == 'phone'))")
+    .message("a tunnel leads only to phones: add an entry with the class phone to requirements.devices"))]
 #[serde(rename_all = "camelCase")]
 pub struct HatSpec {
     /// Purpose of the hat, for people.
@@ -83,6 +86,10 @@ pub struct HatSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub requirements: Option<Requirements>,
 
+    /// Whether a wearer may use its phones from another computer, through ssh. Taking it away closes the open tunnels.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tunnel: Option<bool>,
+
     /// Maximum number of wearers at the same time. Unlimited if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
@@ -96,6 +103,13 @@ pub struct HatSpec {
     /// Who gets the hat when a term ends. Defaults to `Queue`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub succession: Option<Succession>,
+}
+
+impl HatSpec {
+    /// Whether `tunnel` is true.
+    pub fn has_tunnel(&self) -> bool {
+        self.tunnel == Some(true)
+    }
 }
 
 /// A skill of the wearers.

@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::hat::Authority;
+use crate::patterns;
 
 /// The finalizer that keeps a deleted binding until its end is recorded and its authority is revoked. The operator adds it to a
 /// binding that was created without it.
@@ -22,6 +23,17 @@ pub mod condition {
     pub const QUORUM_MET: &str = "QuorumMet";
     /// The request has a node and its devices, or needs none.
     pub const SCHEDULED: &str = "Scheduled";
+}
+
+/// The rule for an optional field that cannot change. Released programs drop the fields that they do not know when they co-sign or judge, and a
+/// wearer must not escape them by setting one.
+fn immutable(field: &str) -> kube::core::Rule {
+    let rule = format!(
+        "has(self.{field}) ? (has(oldSelf.{field}) && self.{field} == oldSelf.{field}) : (!has(oldSelf.{field}) || \
+        (has(self.cosignedBy) ? self.cosignedBy.size() : 0) > (has(oldSelf.cosignedBy) ? oldSelf.cosignedBy.size() : 0) || \
+        (has(self.verdicts) ? self.verdicts.size() : 0) > (has(oldSelf.verdicts) ? oldSelf.verdicts.size() : 0))"
+    );
+    kube::core::Rule::new(rule).message(format!("spec.{field} is immutable: delete the binding and ask anew").as_str())
 }
 
 /// The hat, its wearer, the co-signatures and the verdicts of supervisors.
@@ -76,11 +88,12 @@ pub mod condition {
 #[x_kube(
     validation = Rule::new("self.hat == oldSelf.hat").message("spec.hat is immutable: delete the binding and ask anew"),
     validation = Rule::new("self.wearer == oldSelf.wearer").message("spec.wearer is immutable: delete the binding and ask anew"),
-    // Released programs drop the fields that they do not know when they co-sign or judge, and a wearer must not escape them by naming a node.
-    validation = Rule::new("has(self.nodeName) ? (has(oldSelf.nodeName) && self.nodeName == oldSelf.nodeName) : (!has(oldSelf.nodeName) || \
-        (has(self.cosignedBy) ? self.cosignedBy.size() : 0) > (has(oldSelf.cosignedBy) ? oldSelf.cosignedBy.size() : 0) || \
-        (has(self.verdicts) ? self.verdicts.size() : 0) > (has(oldSelf.verdicts) ? oldSelf.verdicts.size() : 0))")
-        .message("spec.nodeName is immutable: delete the binding and ask anew"),
+    validation = immutable("nodeName"),
+    validation = immutable("devices"),
+    validation = immutable("tunnelKey"),
+    // Otherwise anybody who may write a binding could take its hat off.
+    validation = Rule::new("!has(self.heartbeat) || (has(oldSelf.heartbeat) && self.heartbeat.graceSeconds == oldSelf.heartbeat.graceSeconds)")
+        .message("spec.heartbeat cannot be added later, and its graceSeconds is immutable"),
     validation = Rule::new("!has(oldSelf.cosignedBy) || (has(self.cosignedBy) && oldSelf.cosignedBy.all(o, self.cosignedBy.exists(n, n.spiffeID == o.spiffeID)))")
         .message("spec.cosignedBy is append-only: a co-signature cannot be taken back"),
     validation = Rule::new("!has(oldSelf.verdicts) || (has(self.verdicts) && oldSelf.verdicts.all(o, self.verdicts.exists(n, n == o)))")
@@ -111,6 +124,23 @@ pub struct HatBindingSpec {
     #[schemars(length(min = 1, max = 51), regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"))]
     pub node_name: Option<String>,
 
+    /// Lower counts for entries of the hat's `requirements.devices`. The request waits if it names another entry or a higher count. Immutable as
+    /// `nodeName` is.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 8))]
+    #[x_kube(merge_strategy = ListMerge::Map(vec!["name".to_owned()]))]
+    pub devices: Vec<DeviceCount>,
+
+    /// Public ssh key whose holder may use the wearer's phones from another computer while the binding is Active. The request waits unless the
+    /// hat has `tunnel`, and gets only a node with `status.tunnel`. Immutable as `nodeName` is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 80), regex(pattern = patterns::SSH_KEY))]
+    pub tunnel_key: Option<String>,
+
+    /// Ties the binding to a program that runs, such as `hatrack wear` with a command. It can be removed, but not added later.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub heartbeat: Option<Heartbeat>,
+
     /// Co-signatures. Append-only. Each co-signer adds its own entry.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]
@@ -132,6 +162,30 @@ pub struct HatBindingSpec {
 /// No rule reads such a time, so one that cannot be parsed counts as absent. Otherwise a co-signer could make the binding unreadable for good.
 fn informational_time<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Time>, D::Error> {
     Ok(Option::<String>::deserialize(deserializer)?.and_then(|text| text.parse().ok()).map(Time))
+}
+
+/// The number of devices for one device request of the hat.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct DeviceCount {
+    /// Name of the entry in the hat's `requirements.devices`.
+    #[schemars(length(min = 1, max = 63), regex(pattern = patterns::LABEL))]
+    pub name: String,
+    /// Number of devices.
+    #[schemars(range(min = 1, max = 64))]
+    pub count: i64,
+}
+
+/// The sign of life of the program that has requested the hat.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq)]
+#[serde(rename_all = "camelCase")]
+pub struct Heartbeat {
+    /// Time of the last sign by the program's clock. Only a change of it matters.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "informational_time")]
+    pub at: Option<Time>,
+    /// Seconds without a change of `at`, on the operator's clock, after which the operator deletes the binding. Immutable.
+    #[schemars(range(min = 1, max = 86_400))]
+    pub grace_seconds: i64,
 }
 
 /// The wearer of a hat.

@@ -44,7 +44,7 @@ pub enum Action {
     },
     /// Remove the finalizer, after the end is recorded and the authority withdrawn.
     Unfinalize { binding: Uid },
-    /// Delete a binding that ended `ttlSecondsAfterEnd` ago.
+    /// Delete a binding that ended `ttlSecondsAfterEnd` ago, or whose heartbeat has stopped. One with a heartbeat must be unchanged.
     Delete { binding: Uid },
     /// Set `leaseTransitions` in the Lease of a silent node. The node stops every hat before it renews again.
     Fence {

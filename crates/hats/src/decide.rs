@@ -9,6 +9,7 @@
 
 mod endings;
 mod health;
+mod heartbeat;
 mod nodes;
 mod retention;
 mod status;
@@ -31,7 +32,7 @@ use crate::action::{Action, Plan};
 use crate::lifecycle::{Cause, complete};
 use crate::moment::Moment;
 use crate::objects::status_of;
-use crate::placement::{Placement, PlacementRequest, place};
+use crate::placement::{Placement, place};
 use crate::record::{record, throttled_name};
 use crate::request::{Limits, Request};
 use crate::throttles::admit;
@@ -98,13 +99,7 @@ pub fn obstacles(world: &World, uid: &str, now: Moment) -> Vec<Held> {
         (policy, hat) => return policy.err().into_iter().chain(hat.err()).collect(),
     };
     let mut found = throttles::obstacles(&Request { world, id: &id, binding, hat, policy, now: now.wall });
-    let request = world.requirements_of(&binding.spec.hat).map(|requirements| PlacementRequest {
-        hat: &binding.spec.hat,
-        requirements,
-        binding: &id,
-        exclusive: true,
-    });
-    let unschedulable = request.and_then(|request| place(world, request, now.steady).err());
+    let unschedulable = place(world, &id, binding, true, now.steady).err();
     found.extend(unschedulable.map(|reason| Held::new(Rule::Unschedulable, reason)));
     found
 }
@@ -137,16 +132,10 @@ fn assess(world: &World, rules: Rules, id: &Id, binding: &HatBinding, now: Momen
     };
     let request = Request { world, id, binding, hat, policy, now: now.wall };
     admit(rules, &request)?;
-    let placement = match world.requirements_of(name) {
-        None => None,
-        Some(requirements) => {
-            let exclusive = rules.has(Rule::Exclusive);
-            match place(world, PlacementRequest { hat: name, requirements, binding: id, exclusive }, now.steady) {
-                Ok(placement) => Some(placement),
-                Err(_) if !rules.has(Rule::Unschedulable) => None,
-                Err(reason) => return Err(Held::new(Rule::Unschedulable, reason)),
-            }
-        }
+    let placement = match place(world, id, binding, rules.has(Rule::Exclusive), now.steady) {
+        Ok(placement) => placement,
+        Err(_) if !rules.has(Rule::Unschedulable) => None,
+        Err(reason) => return Err(Held::new(Rule::Unschedulable, reason)),
     };
     let previous = succession::predecessor(world, name, hat).filter(|_| !request.was_worn());
     let cause = match &previous {
@@ -274,6 +263,7 @@ impl Decision {
     }
 
     fn end_deleted(&mut self, id: &Id) {
+        self.delete_if_silent(id);
         if self.is_deleted(id) {
             self.make_due_transitions(id);
         }
@@ -305,7 +295,7 @@ impl Decision {
 
     /// The transition that is due, if any. Final ones take precedence.
     fn due_transition(&mut self, id: &Id, binding: &HatBinding) -> Option<(Cause, String)> {
-        self.release_or_revocation(binding)
+        self.release_or_revocation(id, binding)
             .or_else(|| self.loss_of_hat(binding))
             .or_else(|| self.term_end(id, binding))
             .or_else(|| self.loss(binding))
@@ -313,7 +303,7 @@ impl Decision {
             .or_else(|| self.change_of_authority(id, binding))
     }
 
-    fn release_or_revocation(&mut self, binding: &HatBinding) -> Option<(Cause, String)> {
+    fn release_or_revocation(&mut self, id: &Id, binding: &HatBinding) -> Option<(Cause, String)> {
         let current = supervision::current_verdict(binding, self.now.wall);
         if let Some(next) = current.next {
             self.wake_at(next);
@@ -321,7 +311,7 @@ impl Decision {
         if binding.metadata.deletion_timestamp.is_some() {
             let was_worn = status_of(binding).phase.is_worn() || status_of(binding).bound_at.is_some();
             let cause = if was_worn { Cause::Released } else { Cause::Withdrawn };
-            return Some((cause, "the binding was deleted".to_owned()));
+            return Some((cause, self.why_deleted(id)));
         }
         current.with(VerdictAction::Revoke).map(|verdict| (Cause::Revoked, text(verdict)))
     }

@@ -16,13 +16,17 @@
 //! A request with `spec.nodeName` is checked on that node alone.
 
 pub(crate) mod fit;
+mod needs;
 pub(crate) mod node_groups;
 pub(crate) mod reasons;
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use hatrack_api::HatBinding;
+
 use self::fit::{Fit, HatRequirements, Score, fit};
+pub use self::needs::needs;
 use crate::explain::{Misfit, Unschedulable};
 use crate::moment::Moment;
 use crate::world::{Id, NodeView, World};
@@ -58,12 +62,32 @@ impl<'a> Best<'a> {
     }
 }
 
-/// Places a request, or says why no node fits.
-pub(crate) fn place(world: &World, request: PlacementRequest<'_>, steady: Duration) -> Result<Placement, String> {
-    match request.named_node(world) {
+/// The requirements of a request, or why it asks for more than its hat grants. `None` if it needs no node.
+fn requirements_of(world: &World, binding: &HatBinding) -> Result<Option<Arc<HatRequirements>>, String> {
+    let spec = &binding.spec;
+    let is_plain = spec.devices.is_empty() && spec.tunnel_key.is_none();
+    let Some(hat) = world.hat(&spec.hat).filter(|_| !is_plain) else {
+        return Ok(world.requirements_of(&spec.hat).cloned());
+    };
+    let needs = needs(&spec.hat, &hat.spec, &spec.devices, spec.tunnel_key.is_some())?;
+    Ok(needs.map(|needs| Arc::new(HatRequirements::new(&world.evaluator, needs))))
+}
+
+/// Places a request, or says why no node fits. `None` if it needs no node.
+pub(crate) fn place(
+    world: &World,
+    id: &Id,
+    binding: &HatBinding,
+    exclusive: bool,
+    steady: Duration,
+) -> Result<Option<Placement>, String> {
+    let Some(requirements) = requirements_of(world, binding)? else { return Ok(None) };
+    let request = PlacementRequest { hat: &binding.spec.hat, requirements: &requirements, binding: id, exclusive };
+    let placed = match request.named_node(world) {
         Some(name) => place_on(world, request, name, steady),
         None => place_on_best(world, request, steady),
-    }
+    };
+    placed.map(Some)
 }
 
 fn place_on(world: &World, request: PlacementRequest<'_>, name: &str, steady: Duration) -> Result<Placement, String> {
@@ -81,7 +105,7 @@ fn place_on(world: &World, request: PlacementRequest<'_>, name: &str, steady: Du
 fn place_on_best(world: &World, request: PlacementRequest<'_>, steady: Duration) -> Result<Placement, String> {
     let best = if !request.requirements.is_by_group() || !request.exclusive {
         try_each_node(world, request, steady)
-    } else if world.node_index.groups.is_ranked(request.hat) {
+    } else if world.node_index.groups.is_ranked(request.hat, request.requirements) {
         try_by_rank(world, request, steady)
     } else {
         try_each_group(world, request, steady)
@@ -175,12 +199,13 @@ pub type NodeFit = (String, Result<Vec<String>, Misfit>);
 pub type Says = NodeFit;
 
 /// Checks a request on each registered node, by name, or on the node that it names. `None` if the request or its hat does not exist, or
-/// if the hat needs no node.
+/// if the hat needs no node or grants less than the request asks for.
 pub fn per_node(world: &World, uid: &str, now: Moment) -> Option<Vec<NodeFit>> {
     let id = Id::from(uid);
-    let hat = &world.bound(&id)?.spec.hat;
-    let requirements = world.requirements_of(hat)?;
-    let request = PlacementRequest { hat, requirements, binding: &id, exclusive: true };
+    let binding = world.bound(&id)?;
+    let requirements = requirements_of(world, binding).ok()??;
+    let request =
+        PlacementRequest { hat: &binding.spec.hat, requirements: &requirements, binding: &id, exclusive: true };
     let named = request.named_node(world);
     let nodes = world.nodes().filter(|(name, node)| node.is_registered() && named.is_none_or(|named| named == *name));
     Some(nodes.map(|(name, node)| (name.to_owned(), request.check(world, node, now.steady))).collect())

@@ -88,6 +88,8 @@ pub struct World {
     pub(crate) ended: OrdSet<Id>,
     /// When the status of a binding was last written, on the steady clock.
     pub(crate) status_written: OrdMap<Id, Duration>,
+    /// When the heartbeat of a binding was last seen to change, on the steady clock.
+    pub(crate) heard: OrdMap<Id, Duration>,
     /// Bindings whose writes the API server rejects.
     set_aside: OrdSet<Id>,
     /// Objects that cannot be read, each with a message for people.
@@ -136,6 +138,7 @@ impl World {
             ceilings: self.ceilings.clone(),
             grants: self.grants.clone(),
             status_written: self.status_written.clone(),
+            heard: self.heard.clone(),
             set_aside: self.set_aside.clone(),
             unreadable: self.unreadable.clone(),
             gone: self.gone.clone(),
@@ -149,8 +152,8 @@ impl World {
     }
 
     /// The requirements of a hat, if it has any.
-    pub(crate) fn requirements_of(&self, hat: &str) -> Option<&HatRequirements> {
-        self.requirements.get(hat).map(AsRef::as_ref)
+    pub(crate) fn requirements_of(&self, hat: &str) -> Option<&Arc<HatRequirements>> {
+        self.requirements.get(hat)
     }
 
     /// The status of a binding; that of a new request if none has been written.

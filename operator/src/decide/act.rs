@@ -302,7 +302,8 @@ impl Actor {
         let known = self.find(|world| world.binding(uid).cloned())?;
         let api = self.bindings(&known);
         let name = known.metadata.name.clone().unwrap_or_default();
-        let preconditions = Preconditions { uid: Some(uid.to_owned()), resource_version: None };
+        let resource_version = known.resource_version().filter(|_| known.spec.heartbeat.is_some());
+        let preconditions = Preconditions { uid: Some(uid.to_owned()), resource_version };
         let params = DeleteParams { preconditions: Some(preconditions), ..DeleteParams::default() };
         match with_timeout(self.timeout, api.delete(&name, &params)).await {
             Ok(answer) => match answer.left() {

@@ -189,6 +189,10 @@ impl Cached for HatBinding {
         state.world.forget_binding(key)
     }
 
+    fn was_unwatched(state: &mut ClusterState, _: Duration, now: Duration) {
+        state.world.restart_heartbeats(now);
+    }
+
     /// A deleted binding never returns under its UID.
     fn cached_versions(state: &ClusterState) -> BTreeMap<String, u64> {
         let gone = state.world.gone_bindings().map(|uid| (uid, GONE));

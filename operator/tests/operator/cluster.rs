@@ -230,8 +230,14 @@ impl Bench {
 
     /// Requests a hat for a service account.
     pub async fn ask(&self, hat: &str, account: &str) -> HatBinding {
-        let spec = json!({"hat": hat, "wearer": {"spiffeID": self.spiffe(account),
-            "serviceAccountRef": {"namespace": self.namespace, "name": account}}});
+        self.ask_with(hat, account, json!({})).await
+    }
+
+    /// The same with further fields of the spec.
+    pub async fn ask_with(&self, hat: &str, account: &str, mut spec: Value) -> HatBinding {
+        spec["hat"] = json!(hat);
+        spec["wearer"] = json!({"spiffeID": self.spiffe(account),
+            "serviceAccountRef": {"namespace": self.namespace, "name": account}});
         let binding = HatBinding::new(&unique("binding"), serde_json::from_value(spec).unwrap());
         // After a restart, the API server may need half a minute to find the parameter of its policies. Until then it refuses requests.
         let asked = async {

@@ -201,3 +201,25 @@ async fn expired_certificate_of_the_operator_is_reported_and_its_successor_is_lo
     operator.ready().await;
     assert_eq!(bench.reasons(&binding).await, ["Admitted"]);
 }
+
+#[tokio::test]
+async fn heartbeat_that_a_stale_watch_hides_keeps_the_hat_on() {
+    let cluster = breakable().await;
+    let bench = Bench::in_cluster(&cluster).await;
+    let hat = bench.hat(json!({})).await;
+    let proxy = FaultProxy::start(&cluster.plane, &cluster.identity()).unwrap();
+    let _operator = Setup::new(&cluster.kubeconfig(proxy.url())).start(cluster.plane.folder());
+    let binding = bench.ask_with(&hat, "ann", json!({"heartbeat": {"graceSeconds": 8}})).await;
+    let (name, deletion) = (binding.name_any(), Matcher::new(Method::DELETE, binding.name_any()));
+    bench.phase(&binding, Phase::Active).await;
+    proxy.stale_watches();
+    let beat = Patch::Merge(json!({"spec": {"heartbeat": {"at": "2026-01-01T00:00:00Z"}}}));
+    bench.bindings().patch(&name, &PatchParams::default(), &beat).await.unwrap();
+    assert_eq!(proxy.answered(&deletion, 1).await[0].status, Some(http::StatusCode::CONFLICT));
+
+    proxy.restore().unwrap();
+    gone(&bench.bindings(), &name).await;
+    let (records, _) = bench.records(&binding).await;
+    let messages: Vec<_> = records.iter().filter_map(|record| record.spec.message.as_deref()).skip(1).collect();
+    assert_eq!(messages, ["the binding was deleted: its program was silent for 8 s"]);
+}

@@ -25,6 +25,7 @@ mod signals;
 mod society;
 mod table;
 mod top;
+mod tunnel;
 mod update;
 mod workload;
 mod writes;
@@ -74,6 +75,8 @@ enum Topic {
     Rest,
     /// Processor time of an idle agent with 20 phones that answer and one that hangs
     Phones,
+    /// `adb push` and a new adb connection through the tunnel, beside `ssh -L`; needs root
+    Tunnel,
     /// From `hatrack op ask` to the start of the unit, and orders per second; needs root
     Repair,
     /// Start and memory of the operator
@@ -121,6 +124,7 @@ async fn measure(table: &mut Table, topic: Topic) -> Result<()> {
         Topic::Event => with_agent(table, registration::measure_event).await,
         Topic::Rest => with_agent(table, footprint::measure_rest).await,
         Topic::Phones => with_agent(table, phones::measure).await,
+        Topic::Tunnel => tunnel::measure(table).await,
         Topic::Repair => repair::measure(table).await,
         Topic::Operator => operator::measure(table, &*plane().await?).await,
         Topic::Writes => writes::measure(&ControlPlane::private(Options::default()).await?).await,

@@ -26,7 +26,7 @@ const SCALARS: [(&str, &[&str]); 11] = [
     ("address", &["SocketAddr"]),
     ("boolean", &["bool"]),
     ("duration", &["Period"]),
-    ("integer", &["u8", "u32", "i32", "usize"]),
+    ("integer", &["u8", "u16", "u32", "i32", "usize"]),
     ("name", &["Name"]),
     ("path", &["PathBuf"]),
     ("pattern", &["Glob"]),

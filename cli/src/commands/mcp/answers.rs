@@ -84,11 +84,10 @@ pub async fn wear(cluster: &Cluster, options: &IdentityOptions, hat: &str) -> an
     let namespace = cluster.namespace().to_owned();
     let request = HatRequest {
         namespace,
-        name: None,
         hat: hat.to_owned(),
         spiffe_id: me.spiffe_id,
         account: me.account,
-        node: None,
+        ..HatRequest::default()
     };
     let (binding, _) = wear::ask(cluster, &request).await?;
     Ok(format!("{} is {}{}", binding.key(), bindings::phase(&binding), reason(&binding)))

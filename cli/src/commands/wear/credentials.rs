@@ -2,9 +2,7 @@
 //!
 //! The token is in a file of its own, because Kubernetes' clients read a `tokenFile` again while they run, and a kubeconfig only once.
 
-use std::fs::Permissions;
 use std::io::Write;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -13,6 +11,7 @@ use hatrack_api::hat_binding::ServiceAccountRef;
 use jiff::Timestamp;
 use tempfile::{NamedTempFile, TempDir};
 
+use super::private_folder;
 use crate::clock;
 use crate::cluster::Cluster;
 use crate::cluster::kubernetes::{self, AccountToken, Kubernetes};
@@ -41,7 +40,7 @@ impl<'a> Credentials<'a> {
             return Err(error.with_hint("leave out `--with-credentials`").into());
         };
         let token = kubernetes.account_token(account).await.map_err(|error| refusal(error, account))?;
-        let folder = private_folder()?;
+        let folder = private_folder::create("the kubeconfig")?;
         let token_file = folder.path().join(TOKEN);
         let token_file = token_file.to_str().context("the path of the temporary folder is not UTF-8")?;
         write(folder.path(), TOKEN, &token.secret)?;
@@ -110,17 +109,6 @@ fn refusal(error: kubernetes::Error, account: &ServiceAccountRef) -> anyhow::Err
         return error.into();
     };
     CommandError::refused(message, hint).into()
-}
-
-/// In `XDG_RUNTIME_DIR` if possible, which is in memory and is emptied at the logout.
-fn private_folder() -> anyhow::Result<TempDir> {
-    let mut builder = tempfile::Builder::new();
-    builder.prefix("hatrack-").permissions(Permissions::from_mode(0o700));
-    let runtime = std::env::var_os("XDG_RUNTIME_DIR").filter(|path| Path::new(path).is_absolute());
-    match runtime.and_then(|path| builder.tempdir_in(path).ok()) {
-        Some(folder) => Ok(folder),
-        None => builder.tempdir().context("failed to create a temporary folder for the kubeconfig"),
-    }
 }
 
 /// Replaces a file at once. It has mode 0600.

@@ -1,30 +1,34 @@
 //! The node of a request: the one in `--node`, or this machine, because a command needs its devices here.
 
-use hatrack_api::cluster_node::{Identity, check_name};
+use hatrack_api::cluster_node::{DeviceClass, Identity, check_name};
 use hatrack_api::{ClusterNode, Hat, HatBinding};
 use kube::ResourceExt;
 
-use crate::args::Wear;
-use crate::cluster::request::HatRequest;
 use crate::cluster::{Cluster, kubernetes};
 use crate::errors::CommandError;
-use crate::hints::{apply_manifests, cluster_option};
+use crate::hints::cluster_option;
 use crate::machine;
 use crate::output::Printer;
 
-/// The node to ask for. `None` leaves the choice to the scheduler.
-pub async fn choose(cluster: &Cluster, hat: &Hat, options: &Wear, printer: &Printer) -> anyhow::Result<Option<String>> {
-    let (needs_node, has_command) = (hat.spec.requirements.is_some(), !options.command.is_empty());
-    match &options.node {
+/// The node to ask for. `None` leaves the choice to the scheduler. `is_local` says that the devices are used without a tunnel.
+pub async fn choose(
+    cluster: &Cluster,
+    hat: &Hat,
+    named: Option<&str>,
+    is_local: bool,
+    printer: &Printer,
+) -> anyhow::Result<Option<String>> {
+    let needs_node = hat.spec.requirements.is_some();
+    match named {
         Some(_) if !needs_node => {
-            let message = format!("{} has no requirements, so it is worn on no node", options.hat);
+            let message = format!("{} has no requirements, so it is worn on no node", hat.name_any());
             Err(CommandError::refused(message, "leave out `--node`, or add spec.requirements to the hat").into())
         }
         Some(name) => {
-            check_named(cluster, name, has_command).await?;
-            Ok(Some(name.clone()))
+            check_named(cluster, name, is_local).await?;
+            Ok(Some(name.to_owned()))
         }
-        None if needs_node && has_command => match find_this_machine(cluster, &options.hat).await {
+        None if needs_node && is_local => match find_this_machine(cluster, hat).await {
             Err(error) if is_forbidden(&error) => {
                 printer.note("you may not list the nodes, so the hat may be placed on another machine; `--node NAME` prevents that");
                 Ok(None)
@@ -40,13 +44,13 @@ fn is_forbidden(error: &anyhow::Error) -> bool {
 }
 
 /// Refuses a node that does not exist, and for a command one that is another machine.
-async fn check_named(cluster: &Cluster, name: &str, has_command: bool) -> anyhow::Result<()> {
+async fn check_named(cluster: &Cluster, name: &str, is_local: bool) -> anyhow::Result<()> {
     let node = match cluster.get::<ClusterNode>(name).await {
         // The status of the request will tell. Only a command needs the node's devices.
-        Err(error) if is_forbidden(&error) && !has_command => return Ok(()),
+        Err(error) if is_forbidden(&error) && !is_local => return Ok(()),
         node => node?.ok_or_else(|| cluster.not_found::<ClusterNode>(name))?,
     };
-    if has_command && !is_machine(&node, &machine::identity()) {
+    if is_local && !is_machine(&node, &machine::identity()) {
         let message = format!("the node `{name}` is not this machine, on which the command would run");
         return Err(CommandError::refused(message, format!("run the command on {name}, or leave out `--node`")).into());
     }
@@ -54,7 +58,7 @@ async fn check_named(cluster: &Cluster, name: &str, has_command: bool) -> anyhow
 }
 
 /// The name of this machine's node. Most nodes have the name of their host, which saves listing them all.
-async fn find_this_machine(cluster: &Cluster, hat: &str) -> anyhow::Result<String> {
+async fn find_this_machine(cluster: &Cluster, hat: &Hat) -> anyhow::Result<String> {
     let this = machine::identity();
     let name = this.hostname.split('.').next().unwrap_or_default().to_ascii_lowercase();
     if check_name(&name).is_ok() {
@@ -70,9 +74,13 @@ async fn find_this_machine(cluster: &Cluster, hat: &str) -> anyhow::Result<Strin
     match candidates(&cluster.list::<ClusterNode>().await?, &this).as_slice() {
         [name] => Ok(name.clone()),
         [] => {
-            let message = format!("{hat} needs a node, and this machine is no node of the cluster");
+            let message = format!("{} needs a node, and this machine is no node of the cluster", hat.name_any());
+            let mut devices = hat.spec.requirements.iter().flat_map(|requirements| &requirements.devices);
             let join = match cluster {
                 Cluster::Folder(_) => format!("`hatrack register{option}` adds this machine"),
+                Cluster::Kubernetes(_) if devices.any(|devices| devices.class == DeviceClass::Phone) => {
+                    "`tunnel: true` in the hat brings its phones to this computer".to_owned()
+                }
                 Cluster::Kubernetes(_) => "`hatrack token create` enrolls this machine".to_owned(),
             };
             let hint = format!(
@@ -111,16 +119,6 @@ fn is_machine(node: &ClusterNode, this: &Identity) -> bool {
         (Some(theirs), Some(ours)) => theirs == ours,
         _ => theirs.hostname == this.hostname,
     })
-}
-
-/// Refuses a request whose node the cluster would drop.
-pub async fn must_be_stored(cluster: &Cluster, request: &HatRequest) -> anyhow::Result<()> {
-    let Cluster::Kubernetes(kubernetes) = cluster else { return Ok(()) };
-    if request.node.is_none() || kubernetes.keeps_node_of(request).await? {
-        return Ok(());
-    }
-    let hint = format!("ask an administrator to run `{}` and to upgrade the operator", apply_manifests("crds"));
-    Err(CommandError::refused("the resource types of the cluster are too old for `--node`", hint).into())
 }
 
 /// Fails if the hat is worn on another node than the request names, as an older operator decides.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use hatrack_api::HatBinding;
 use hatrack_api::hat_binding::Phase;
+use hatrack_api::health::{self, Reason};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use tokio::time::timeout;
@@ -94,6 +95,7 @@ impl<'a> BindingWatch<'a> {
 
     /// Waits until the hat ends, either in the cluster or by the local clock, and returns the reason.
     pub async fn until_ended(&mut self) -> String {
+        let mut noted = None;
         loop {
             let Some(next) = self.next_in_term().await else {
                 return self.term_ended();
@@ -104,11 +106,21 @@ impl<'a> BindingWatch<'a> {
                 }
                 Ok(Some(binding)) if bindings::phase(&binding) == Phase::Expired => return self.term_ended(),
                 Ok(Some(binding)) if !bindings::phase(&binding).is_worn() => {
+                    // The status of a binding that waits again does not say what it has lost.
+                    if let Some(trouble) = noted.filter(|_| bindings::phase(&binding) == Phase::Pending) {
+                        return format!("{} is no longer worn ({trouble})", binding.spec.hat);
+                    }
                     let why = bindings::why(&binding, clock::now());
                     let why = if why.is_empty() { why } else { format!(" ({why})") };
                     return format!("{} is no longer worn: {}{why}", binding.spec.hat, bindings::phase(&binding));
                 }
-                Ok(Some(_)) => {}
+                Ok(Some(binding)) => {
+                    let (hat, trouble) = (&binding.spec.hat, trouble(&binding));
+                    if trouble != noted {
+                        self.printer.note(&format!("{hat}: {}", trouble.as_deref().unwrap_or("it works again")));
+                        noted = trouble;
+                    }
+                }
                 Ok(None) => return format!("the binding {} was deleted", self.name),
                 // The hat stays worn until its end, even if the cluster is unreachable.
                 Err(error) => {
@@ -208,4 +220,13 @@ impl<'a> BindingWatch<'a> {
 
 fn term_end(binding: &HatBinding) -> Option<Timestamp> {
     binding.status.as_ref()?.expires_at.as_ref().map(|end| end.0)
+}
+
+/// What a command would notice of a worn hat: a probation, or devices that are gone.
+fn trouble(binding: &HatBinding) -> Option<String> {
+    if bindings::phase(binding) == Phase::Probation {
+        return Some(bindings::phase_reason(binding, clock::now()));
+    }
+    let healthy = bindings::find(binding, health::CONDITION)?;
+    (healthy.reason == Reason::Degraded.as_str()).then(|| healthy.message.clone())
 }

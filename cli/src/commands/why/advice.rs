@@ -7,7 +7,8 @@ use hatrack_api::hat_policy::NAME;
 use hatrack_api::health::Reason;
 use hatrack_api::{Hat, HatBinding, HatPolicy};
 use hatrack_hats::explain::Misfit;
-use hatrack_hats::placement::NodeFit;
+use hatrack_hats::placement::{NodeFit, needs};
+use hatrack_hats::requirements::HAS_TUNNEL;
 use hatrack_hats::throttles::{Held, Rule};
 use hatrack_hats::{World, health, umwelts};
 use kube::ResourceExt;
@@ -107,6 +108,14 @@ impl Advisor<'_> {
             format!(
                 "the GPUs of {node} report their memory only through NVML: install `libnvidia-ml.so.1` of NVIDIA's driver there, and check that `nvml.mode` is not `off` in agent.toml"
             )
+        } else if self.lacks_tunnel() {
+            "give a machine with phones a tunnel: `hatrack.tunnel.enable` on NixOS, else `[tunnel]` in agent.toml"
+                .to_owned()
+        } else if self.asks_too_much() {
+            format!(
+                "run `hatrack release {}{option}`, and request no more than `hatrack hats {hat}{option}` shows",
+                self.name()
+            )
         } else if let Some(expression) = failing {
             format!("correct the expression `{expression}` {}; `has()` checks for a field that can be absent", edit())
         } else if let Some(node) = &self.binding.spec.node_name {
@@ -119,6 +128,24 @@ impl Advisor<'_> {
                 "add a node that fits; run `hatrack hats {hat}{option}` to see the requirements, and `hatrack nodes -o wide{option}` to see the nodes"
             )
         }
+    }
+
+    /// Whether a node might fit if it had a tunnel.
+    fn lacks_tunnel(&self) -> bool {
+        let has_phone = |name: &str| {
+            self.world
+                .node(name)
+                .is_some_and(|node| node.devices().iter().any(|device| device.class == DeviceClass::Phone))
+        };
+        self.nodes
+            .iter()
+            .any(|(name, fit)| matches!(fit, Err(Misfit::Expression(text)) if text == HAS_TUNNEL) && has_phone(name))
+    }
+
+    fn asks_too_much(&self) -> bool {
+        let spec = &self.binding.spec;
+        let hat = self.world.hat(&spec.hat);
+        hat.is_some_and(|hat| needs(&spec.hat, &hat.spec, &spec.devices, spec.tunnel_key.is_some()).is_err())
     }
 
     /// A node that fails a selector about the memory of GPUs because it is unknown.

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::device::{Device, Health};
 use crate::hat_binding::Phase;
+use crate::patterns;
 
 /// Observed state of the machine. The operator writes `hats`, `summary.hats` and the conditions `Ready` and `IdentityConflict`.
 /// The agent writes everything else.
@@ -41,6 +42,10 @@ pub struct ClusterNodeStatus {
     #[schemars(length(max = ClusterNodeStatus::MAX_INTERFACES))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub interfaces: Option<Vec<Interface>>,
+
+    /// Where wearers reach their phones from other computers. Absent if the machine has no tunnel.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tunnel: Option<Tunnel>,
 
     /// Hats that are assigned to the node. Written by the operator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -260,6 +265,22 @@ pub struct Interface {
     pub carrier: Option<bool>,
 }
 
+/// The ssh server that leads to the phones of a machine.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-map-type" = "atomic"))]
+pub struct Tunnel {
+    /// Host name or IP address.
+    #[schemars(length(max = 253), regex(pattern = patterns::HOST))]
+    pub address: String,
+    /// TCP port.
+    #[schemars(range(min = 1, max = 65_535))]
+    pub port: i32,
+    /// Public host key. Clients accept no other.
+    #[schemars(length(max = 80), regex(pattern = patterns::SSH_KEY))]
+    pub host_key: String,
+}
+
 /// A hat that is assigned to the node.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
@@ -288,6 +309,10 @@ pub struct HatAssignment {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub grace_seconds: Option<i64>,
+    /// `spec.tunnelKey` of the binding, while the hat has `tunnel`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 80), regex(pattern = patterns::SSH_KEY))]
+    pub tunnel_key: Option<String>,
 }
 
 impl HatAssignment {

@@ -53,7 +53,7 @@ impl Decision {
             }
             return;
         }
-        let due = self.release_or_revocation(&binding).or_else(|| self.certain_term_end(id, &binding, listed));
+        let due = self.release_or_revocation(id, &binding).or_else(|| self.certain_term_end(id, &binding, listed));
         let Some((cause, message)) = due else { return };
         if cause != Cause::Renewed {
             self.withdraw_all(id, &binding, listed);

@@ -106,10 +106,16 @@ impl Decision {
     fn assignment<'a>(&self, id: &Id, known: Option<&'a HatAssignment>) -> Option<Cow<'a, HatAssignment>> {
         let binding = self.world.bound(id)?;
         let (spec, status) = (&binding.spec, status_of(binding));
+        let tunnel_key = match self.world.hat(&spec.hat) {
+            Some(hat) => spec.tunnel_key.as_ref().filter(|_| hat.spec.has_tunnel()),
+            // The hats may not be listed yet.
+            None => known.and_then(|hat| hat.tunnel_key.as_ref()),
+        };
         let is_current = |hat: &&HatAssignment| {
             (&hat.name, &hat.wearer, &*hat.phase) == (&spec.hat, &spec.wearer.spiffe_id, status.phase.as_str())
                 && (&hat.devices, &hat.expires_at) == (&status.devices, &status.expires_at)
                 && hat.grace_seconds.is_some()
+                && hat.tunnel_key.as_ref() == tunnel_key
         };
         if let Some(hat) = known.filter(is_current) {
             return Some(Cow::Borrowed(hat));
@@ -122,6 +128,7 @@ impl Decision {
             devices: status.devices.clone(),
             expires_at: status.expires_at.clone(),
             grace_seconds: known.and_then(|hat| hat.grace_seconds).or_else(|| Some(self.grace())),
+            tunnel_key: tunnel_key.cloned(),
         }))
     }
 }

@@ -20,6 +20,7 @@ impl Decision {
         if !self.world.ended.contains(id) || self.world.is_set_aside(id) {
             return;
         }
+        self.delete_if_silent(id);
         let Some(binding) = self.world.bound(id) else { return };
         if binding.metadata.deletion_timestamp.is_some() {
             if is_finalized(binding) {

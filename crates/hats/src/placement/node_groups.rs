@@ -58,7 +58,7 @@ impl NodeGroups {
         evaluator: &Evaluator,
         node: impl Fn(&str) -> Option<&'a NodeView>,
     ) {
-        if self.rankings.get(hat).is_some_and(|known| Arc::ptr_eq(&known.requirements, requirements)) {
+        if self.is_ranked(hat, requirements) {
             return;
         }
         let mut ranking = Ranking::new(requirements);
@@ -70,8 +70,9 @@ impl NodeGroups {
         self.rankings.insert(hat.into(), ranking);
     }
 
-    pub fn is_ranked(&self, hat: &str) -> bool {
-        self.rankings.contains_key(hat)
+    /// Whether the groups are ranked for a hat with these requirements. A request may have its own.
+    pub fn is_ranked(&self, hat: &str, requirements: &HatRequirements) -> bool {
+        self.rankings.get(hat).is_some_and(|known| std::ptr::eq(&raw const *known.requirements, requirements))
     }
 
     /// The groups that fit a ranked hat, the best first: score, first node, and the names of all nodes.

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use hatrack_api::Hat;
 use hatrack_api::hat_binding::FINALIZER;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::{Id, World};
 use crate::action::Action;
-use crate::objects::{is_finalized, status_of};
+use crate::objects::{created, is_finalized, status_of};
 
 impl World {
     /// Applies an action that was carried out.
@@ -79,7 +80,8 @@ impl World {
             self.remove_binding(id);
             return;
         }
-        let ended = status_of(binding).ended_at.clone();
-        self.change_metadata(id, |metadata| metadata.deletion_timestamp = ended);
+        // No rule reads this time, and the API server's replaces it.
+        let time = status_of(binding).ended_at.clone().unwrap_or_else(|| Time(created(&binding.metadata)));
+        self.change_metadata(id, |metadata| metadata.deletion_timestamp = Some(time));
     }
 }

@@ -109,9 +109,24 @@ impl World {
         let known = self.bindings.get(&id);
         let news = !self.gone.0.contains(&id) && known.is_none_or(|known| is_newer(&known.metadata, &binding.metadata));
         if news {
+            if binding.spec.heartbeat.is_some()
+                && known.is_none_or(|known| known.spec.heartbeat != binding.spec.heartbeat)
+            {
+                self.heard.insert(id.clone(), steady);
+            }
             self.put_binding(&id, binding, steady);
         }
         news
+    }
+
+    /// Assumes that the heartbeats of the known bindings go on, for a world that cannot observe them.
+    pub fn assume_heartbeats(&mut self) {
+        self.heard.clear();
+    }
+
+    /// Gives each heartbeat its whole grace again, after a time in which it may not have reached the API server.
+    pub fn restart_heartbeats(&mut self, steady: Duration) {
+        self.heard = self.heard.keys().map(|id| (id.clone(), steady)).collect();
     }
 
     pub fn forget_binding(&mut self, uid: &str) -> bool {
@@ -124,6 +139,7 @@ impl World {
             self.update_binding(id, Some(BindingState::of(binding)), None);
         }
         self.status_written.remove(id);
+        self.heard.remove(id);
         self.set_aside.remove(id);
         if self.gone.0.insert(id.clone()).is_none() {
             self.gone.1.push_back(id.clone());

@@ -15,6 +15,8 @@ spec:
         # Unusable phones are never assigned. Phones that work with a defect are, unless a selector excludes them.
         selectors:
           - device.health.state == 'Ready'
+  # `hatrack wear phone-tester -- COMMAND` and `hatrack adb` bring the phones to the wearer's computer: docs/phones.md.
+  tunnel: true
   # A plain unit supports only one wearer. docs/wearing.md has templates for a wearer on each pair of phones.
   maxWearers: 1
   throttles:

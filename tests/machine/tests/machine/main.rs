@@ -20,6 +20,7 @@ mod report;
 mod society;
 mod tpm;
 mod trial;
+mod tunnel;
 mod unit;
 mod wearing;
 

@@ -1,6 +1,9 @@
 //! A phone that a real adb server can connect to: the other end of adb (AOSP `packages/modules/adb/protocol.txt`), over TCP
 //! or any other stream.
+//!
+//! It has a shell, takes files, and echoes on `tcp:7`. `sum PATH` in its shell prints the length of a file and the sum of its bytes.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -10,6 +13,7 @@ use tokio::net::TcpListener;
 use tokio::task::{AbortHandle, JoinSet};
 
 use crate::phone::Phone;
+use crate::sync::{Files, Transfer};
 
 const CNXN: u32 = u32::from_le_bytes(*b"CNXN");
 const AUTH: u32 = u32::from_le_bytes(*b"AUTH");
@@ -20,7 +24,8 @@ const CLSE: u32 = u32::from_le_bytes(*b"CLSE");
 
 /// The version since which checksums of the data are not looked at.
 const VERSION: u32 = 0x0100_0001;
-const MAX_DATA: u32 = 4096;
+/// The largest message over USB, and over the network.
+const MAX_DATA: (u32, u32) = (4096, 256 << 10);
 const TOKEN: u32 = 1;
 /// No signature is good enough.
 const SIGNATURE: u32 = 2;
@@ -59,6 +64,7 @@ impl Drop for Adbd {
 async fn serve(listener: TcpListener, phone: Arc<Phone>) {
     let mut connections = JoinSet::new();
     while let Ok((stream, _)) = listener.accept().await {
+        _ = stream.set_nodelay(true);
         connections.spawn(converse(stream, phone.clone(), |_| {}));
     }
 }
@@ -80,7 +86,8 @@ pub async fn converse(
     phone: Arc<Phone>,
     screen: impl Fn(&str),
 ) -> io::Result<()> {
-    let mut streams = 0;
+    let (mut count, mut services, mut files) = (0, BTreeMap::new(), Files::default());
+    let max_data = if phone.devpath.is_some() { MAX_DATA.0 } else { MAX_DATA.1 };
     loop {
         let message = receive(&mut stream).await?;
         match message.command {
@@ -88,7 +95,7 @@ pub async fn converse(
                 let property =
                     |name: &str| format!("{name}={};", phone.properties.get(name).map_or("", String::as_str));
                 let banner = ["ro.product.name", "ro.product.model", "ro.product.device"].map(property).concat();
-                send(&mut stream, CNXN, VERSION, MAX_DATA, format!("device::{banner}features=cmd").as_bytes()).await?;
+                send(&mut stream, CNXN, VERSION, max_data, format!("device::{banner}features=cmd").as_bytes()).await?;
             }
             CNXN if phone.state == "offline" => {}
             CNXN => send(&mut stream, AUTH, TOKEN, 0, &[7; TOKEN_LENGTH]).await?,
@@ -97,33 +104,63 @@ pub async fn converse(
                 screen(String::from_utf8_lossy(&message.data).trim_end_matches('\0'));
             }
             OPEN => {
-                streams += 1;
-                open(&mut stream, &phone, streams, &message).await?;
+                count += 1;
+                if let Some(service) = open(&mut stream, &phone, &files, count, &message).await? {
+                    services.insert(count, service);
+                }
+            }
+            WRTE => {
+                let answer = match services.get_mut(&message.second) {
+                    Some(Service::Echo) => Some(message.data),
+                    Some(Service::Sync(transfer)) => transfer.take(&message.data, &mut files),
+                    None => continue,
+                };
+                send(&mut stream, OKAY, message.second, message.first, &[]).await?;
+                match answer {
+                    Some(answer) if answer.is_empty() => {}
+                    Some(answer) => send(&mut stream, WRTE, message.second, message.first, &answer).await?,
+                    None => send(&mut stream, CLSE, message.second, message.first, &[]).await?,
+                }
             }
             // The output of a command was taken.
-            OKAY => send(&mut stream, CLSE, message.second, message.first, &[]).await?,
+            OKAY if !services.contains_key(&message.second) => {
+                send(&mut stream, CLSE, message.second, message.first, &[]).await?;
+            }
+            CLSE => _ = services.remove(&message.second),
             _ => {}
         }
     }
 }
 
-/// Runs a shell command: accepts the stream and prints.
+/// A stream that stays open.
+enum Service {
+    Echo,
+    Sync(Transfer),
+}
+
+/// Accepts a stream. A shell command prints at once.
 async fn open(
     stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
     phone: &Phone,
+    files: &Files,
     own: u32,
     message: &Message,
-) -> io::Result<()> {
+) -> io::Result<Option<Service>> {
     let theirs = message.first;
-    let service = String::from_utf8_lossy(&message.data);
-    let Some(command) = service.trim_end_matches('\0').strip_prefix("shell:") else {
-        return send(stream, CLSE, 0, theirs, &[]).await;
+    let name = String::from_utf8_lossy(&message.data);
+    let (service, output) = match name.trim_end_matches('\0').split_once(':') {
+        Some(("tcp", "7")) => (Some(Service::Echo), None),
+        Some(("sync", "")) => (Some(Service::Sync(Transfer::default())), None),
+        Some(("shell", command)) => {
+            (None, Some(command.strip_prefix("sum ").map_or_else(|| phone.output(command), |path| files.sum(path))))
+        }
+        _ => return send(stream, CLSE, 0, theirs, &[]).await.map(|()| None),
     };
     send(stream, OKAY, own, theirs, &[]).await?;
-    if phone.hangs {
-        return Ok(());
+    if let Some(output) = output.filter(|_| !phone.hangs) {
+        send(stream, WRTE, own, theirs, output.as_bytes()).await?;
     }
-    send(stream, WRTE, own, theirs, phone.output(command).as_bytes()).await
+    Ok(service)
 }
 
 async fn receive(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Message> {

@@ -16,3 +16,4 @@ pub mod adbd;
 pub mod phone;
 pub mod real;
 pub mod server;
+mod sync;

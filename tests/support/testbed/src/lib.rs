@@ -12,6 +12,7 @@
 //! * [`BootstrapToken`]: what a machine begins with that has no certificate yet.
 //! * [`program`], [`Program`]: a program of hatrack as it is installed: its log, its pages, its end.
 //! * [`Manager`]: a real systemd for one test.
+//! * [`Sshd`]: a real sshd with the tunnel's user and configuration.
 //! * [`cached`]: a folder of what is expensive to make, made once.
 //!
 //! Nothing is left behind by a test process that panics or is killed (`keeper.sh`, `cluster/node.sh`).
@@ -37,6 +38,7 @@ mod manifests;
 mod ports;
 mod program;
 mod servers;
+mod sshd;
 mod stored;
 
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -57,6 +59,7 @@ pub use manager::Manager;
 pub use manifests::load as manifests;
 pub use program::{PATIENCE, Program, soon, timed};
 pub use servers::{Options, Server};
+pub use sshd::Sshd;
 
 /// A name that no other test has, in this process, another or an earlier run: `<prefix>-` and at
 /// most 19 characters. It is a DNS label if the prefix is one and is short enough.

@@ -1,0 +1,63 @@
+//! The request that the options of a command describe.
+
+use hatrack_api::Hat;
+use hatrack_api::hat_binding::DeviceCount;
+use hatrack_hats::placement::needs;
+use kube::ResourceExt;
+
+use crate::args::{IdentityOptions, RequestOptions};
+use crate::cluster::Cluster;
+use crate::cluster::request::HatRequest;
+use crate::errors::CommandError;
+use crate::hints::apply_manifests;
+use crate::identity;
+
+/// The hat, and a request for it that names no node yet.
+pub async fn of(
+    cluster: &Cluster,
+    options: &RequestOptions,
+    identity: &IdentityOptions,
+) -> anyhow::Result<(Hat, HatRequest)> {
+    let me = identity::of(cluster, identity).await?;
+    let hat = cluster.get::<Hat>(&options.hat).await?.ok_or_else(|| cluster.not_found::<Hat>(&options.hat))?;
+    let request = HatRequest {
+        namespace: options.namespace.clone().unwrap_or_else(|| cluster.namespace().to_owned()),
+        name: options.name.clone(),
+        hat: options.hat.clone(),
+        spiffe_id: me.spiffe_id,
+        account: me.account,
+        devices: granted_counts(&hat, options.devices.clone())?,
+        ..HatRequest::default()
+    };
+    Ok((hat, request))
+}
+
+/// The counts by name. Refuses those for which the request would wait forever.
+fn granted_counts(hat: &Hat, mut counts: Vec<DeviceCount>) -> Result<Vec<DeviceCount>, CommandError> {
+    counts.sort_by(|one, other| one.name.cmp(&other.name));
+    if let Some([twice, _]) = counts.array_windows().find(|[one, next]| one.name == next.name) {
+        return Err(CommandError::failed(format!("`--devices` names {} twice", twice.name)).with_hint("keep one count"));
+    }
+    let Err(reason) = needs(&hat.name_any(), &hat.spec, &counts, false) else { return Ok(counts) };
+    let devices = hat.spec.requirements.iter().flat_map(|requirements| &requirements.devices);
+    let most: Vec<String> = devices.map(|devices| format!("{}={}", devices.name, devices.count.unwrap_or(1))).collect();
+    let hint = if most.is_empty() {
+        "leave out `--devices`".to_owned()
+    } else {
+        format!("ask for at most `--devices {}`", most.join(","))
+    };
+    Err(CommandError::refused(reason, hint))
+}
+
+/// Refuses a request of which the cluster would drop a part.
+pub async fn must_be_stored(cluster: &Cluster, request: &HatRequest) -> anyhow::Result<()> {
+    let Cluster::Kubernetes(kubernetes) = cluster else { return Ok(()) };
+    if request.node.is_none() && request.devices.is_empty() {
+        return Ok(());
+    }
+    let stored = kubernetes.dry_run(request).await?.spec;
+    let dropped = [("--devices", stored.devices != request.devices), ("--node", stored.node_name != request.node)];
+    let Some((option, _)) = dropped.into_iter().find(|(_, is_dropped)| *is_dropped) else { return Ok(()) };
+    let hint = format!("ask an administrator to run `{}` and to upgrade the operator", apply_manifests("crds"));
+    Err(CommandError::refused(format!("the resource types of the cluster are too old for `{option}`"), hint).into())
+}

@@ -1,0 +1,177 @@
+//! Sessions at the gate of a machine, which share one ssh connection.
+
+use std::fs::{self, File};
+use std::process::Stdio;
+use std::time::Duration;
+
+use anyhow::{Context, anyhow};
+use hatrack_api::cluster_node::Tunnel;
+use hatrack_service::error::{CommandError, reason};
+use tokio::io::{Join, join};
+use tokio::process::{Child, ChildStdin, ChildStdout, Command};
+use tokio::sync::Mutex;
+use tokio::time::{Instant, timeout};
+
+use crate::access::NOT_WORN;
+use crate::key::{self, Key};
+use crate::request::STAY;
+use crate::wire::{self, Refusal};
+
+/// Files in the folder of the key. ssh runs there, so that no path is too long for a socket or has a `%`.
+const CONTROL: &str = "control";
+const KNOWN_HOSTS: &str = "known_hosts";
+const LOG: &str = "log";
+
+const HOST_ALIAS: &str = "hatrack-tunnel";
+
+/// These win over the user's `~/.ssh/config`, which may still name the way to the machine (`HostName`, `ProxyJump`).
+const OPTIONS: [&str; 21] = [
+    "AddKeysToAgent=no",
+    "BatchMode=yes",
+    "CheckHostIP=no",
+    "ClearAllForwardings=yes",
+    "ConnectTimeout=20",
+    "ControlPersist=no",
+    "ForwardAgent=no",
+    "ForwardX11=no",
+    "GlobalKnownHostsFile=/dev/null",
+    "HostKeyAlgorithms=ssh-ed25519",
+    "IdentitiesOnly=yes",
+    "LogLevel=ERROR",
+    "PermitLocalCommand=no",
+    "PreferredAuthentications=publickey",
+    "PubkeyAuthentication=yes",
+    "RemoteCommand=none",
+    "RequestTTY=no",
+    "ServerAliveCountMax=6",
+    "ServerAliveInterval=15",
+    "StrictHostKeyChecking=yes",
+    "VerifyHostKeyDNS=no",
+];
+
+/// How much of ssh's messages is shown. The cause is often in the line before the last.
+const LAST_LINES: usize = 2;
+
+const DENIED: &str = "Permission denied";
+
+const LOGIN_TIMEOUT: Duration = Duration::from_mins(1);
+
+/// How long a failed login is the answer to further connections. sshd bars an address that fails more often than once in 5 s.
+const LOGIN_PAUSE: Duration = Duration::from_secs(10);
+
+/// The gate of one binding.
+pub struct Ssh {
+    key: Key,
+    machine: Tunnel,
+    /// As [`Access::open`](crate::access::Access::open) takes it.
+    binding: String,
+    connection: Mutex<Connection>,
+}
+
+enum Connection {
+    None,
+    /// Its session reads a pipe of this process, so it ends with this process, however that ends.
+    Open(Box<Session>),
+    Failed {
+        at: Instant,
+        reason: String,
+    },
+}
+
+/// A connection to the gate.
+pub(crate) struct Session {
+    pub stream: Join<ChildStdout, ChildStdin>,
+    pub process: Child,
+}
+
+impl Ssh {
+    /// Only the host key of `machine` is accepted.
+    pub fn new(key: Key, machine: Tunnel, hat: &str, uid: &str) -> anyhow::Result<Self> {
+        let host_key = key::public(&machine.host_key).context("the host key of the node is no Ed25519 key")?;
+        fs::write(key.folder().join(KNOWN_HOSTS), format!("{HOST_ALIAS} {host_key}\n"))
+            .context("failed to write the host key of the node")?;
+        Ok(Self { key, machine, binding: format!("{hat} {uid}"), connection: Mutex::new(Connection::None) })
+    }
+
+    /// Logs in now, to learn whether that works. Sessions log in by themselves.
+    pub async fn connect(&self) -> anyhow::Result<()> {
+        *self.connection.lock().await = Connection::Open(Box::new(self.log_in().await?));
+        Ok(())
+    }
+
+    /// A new session. If the connection has ended, it is made again.
+    pub(crate) async fn session(&self) -> Result<Session, Refusal> {
+        let mut connection = self.connection.lock().await;
+        let is_current = match &mut *connection {
+            Connection::None => false,
+            Connection::Open(first) => matches!(first.process.try_wait(), Ok(None)),
+            Connection::Failed { at, .. } => at.elapsed() < LOGIN_PAUSE,
+        };
+        if !is_current {
+            *connection = match self.log_in().await {
+                Ok(first) => Connection::Open(Box::new(first)),
+                // The first login has worked.
+                Err(error) if reason(&error).contains(DENIED) => {
+                    Connection::Failed { at: Instant::now(), reason: NOT_WORN.to_owned() }
+                }
+                Err(error) => Connection::Failed { at: Instant::now(), reason: reason(&error) },
+            };
+        }
+        if let Connection::Failed { reason, .. } = &*connection {
+            return Err(Refusal(format!("hatrack: {reason}")));
+        }
+        self.start("ControlMaster=no", Stdio::null()).map_err(|error| Refusal(format!("hatrack: {}", reason(&error))))
+    }
+
+    async fn log_in(&self) -> anyhow::Result<Session> {
+        _ = fs::remove_file(self.key.folder().join(CONTROL));
+        let log = self.key.folder().join(LOG);
+        let mut first = self.start("ControlMaster=yes", File::create(&log).context("failed to log ssh")?.into())?;
+        let refusal = match timeout(LOGIN_TIMEOUT, wire::ask(&mut first.stream, STAY)).await {
+            Ok(Ok(())) => return Ok(first),
+            Ok(Err(Refusal(reason))) => reason,
+            Err(_) => format!("no answer within {} s", LOGIN_TIMEOUT.as_secs()),
+        };
+        // Its last words may follow the end of its output.
+        drop(first.stream);
+        _ = timeout(Duration::from_secs(1), first.process.wait()).await;
+        let log = fs::read_to_string(&log).unwrap_or_default();
+        let lines: Vec<&str> = log.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
+        let said = if lines.is_empty() { refusal } else { lines[lines.len().saturating_sub(LAST_LINES)..].join(" / ") };
+        let Tunnel { address, port, .. } = &self.machine;
+        let error = CommandError::failed(format!("failed to open the tunnel to {address}, port {port}"));
+        Err(error.with_hint(hint(&said)).caused_by(anyhow!("{said}")).into())
+    }
+
+    fn start(&self, role: &str, messages: Stdio) -> anyhow::Result<Session> {
+        let mut ssh = Command::new("ssh");
+        let own = [role, &format!("HostKeyAlias={HOST_ALIAS}"), &format!("UserKnownHostsFile={KNOWN_HOSTS}")];
+        ssh.args(OPTIONS.iter().chain(&own).flat_map(|option| ["-o", option]));
+        ssh.args(["-S", CONTROL, "-i", key::FILE, "-l", crate::USER, "-p", &self.machine.port.to_string()]);
+        ssh.args(["--", &self.machine.address, &self.binding]).current_dir(self.key.folder());
+        // In a group of its own, it outlasts Ctrl-C, after which a command may still clean its phones.
+        ssh.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(messages).process_group(0).kill_on_drop(true);
+        let mut process = ssh.spawn().map_err(|error| {
+            CommandError::failed("failed to start `ssh`").with_hint("install OpenSSH's client").caused_by(error)
+        })?;
+        let (output, input) = process.stdout.take().zip(process.stdin.take()).context("ssh has no pipes")?;
+        Ok(Session { stream: join(output, input), process })
+    }
+}
+
+/// The remedy for the last lines of ssh.
+fn hint(said: &str) -> &'static str {
+    if said.contains("bad configuration option") {
+        "correct that file"
+    } else if said.contains("kex_exchange_identification") {
+        "if ~/.ssh/config names a jump host, log in to it once, and make sure that it asks nothing"
+    } else if said.contains("Host key verification failed") {
+        "another machine answers at this address, or sshd has another key than `tunnel.host-key` of the agent"
+    } else if said.contains(NOT_WORN) {
+        "see the log of the machine's agent for why the hat has not started"
+    } else if said.contains(DENIED) {
+        "sshd of the machine does not take the keys of hats: see its log, and docs/phones.md for its configuration"
+    } else {
+        "make sure that ssh reaches the machine from here, and that ~/.ssh/config lets it run a command there"
+    }
+}

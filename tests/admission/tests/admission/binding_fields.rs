@@ -1,0 +1,74 @@
+//! The optional fields that the requester of a HatBinding sets.
+
+use hatrack_admission_tests::caller::{Caller, binding, with_spec};
+use hatrack_admission_tests::installed;
+use hatrack_testbed::unique;
+use serde_json::{Value, json};
+
+fn key(letter: &str) -> Value {
+    json!(format!("ssh-ed25519 {}", letter.repeat(68)))
+}
+
+/// Released programs write a binding back without the fields that they do not know.
+#[tokio::test]
+async fn node_devices_and_key_are_immutable_but_released_programs_can_co_sign_and_judge() {
+    let plane = installed().await;
+    let (hat, ada, bob) = (unique("hat"), Caller::person(&plane).await, Caller::person(&plane).await);
+    ada.may("wear", &hat).await;
+    bob.may("cosign", &hat).await;
+    bob.may("supervise", &hat).await;
+    let verdict = json!({"by": bob.spiffe_id, "action": "Revoke", "at": "2026-01-01T00:00:00Z"});
+    let phones = |count: i64| json!([{"name": "phones", "count": count}]);
+    let fields =
+        [("nodeName", json!("a"), json!("b")), ("devices", phones(1), phones(2)), ("tunnelKey", key("A"), key("B"))];
+    for (field, first, other) in fields {
+        let immutable = format!("spec.{field} is immutable");
+        for entry in [json!({"cosignedBy": [{"spiffeID": bob.spiffe_id}]}), json!({"verdicts": [verdict]})] {
+            let request = with_spec(binding(&hat, &ada.spiffe_id), &json!({field: first}));
+            ada.create(&request).await.is_allowed();
+            bob.merge(&request, json!({"spec": {field: null}})).await.is_refused(422, &immutable);
+            let with_entry = |value: &Value| with_spec(json!({"spec": entry}), &json!({field: value}));
+            bob.merge(&request, with_entry(&other)).await.is_refused(422, &immutable);
+            bob.merge(&request, with_entry(&Value::Null)).await.is_allowed();
+            bob.merge(&request, with_entry(&first)).await.is_refused(422, &immutable);
+        }
+    }
+}
+
+#[tokio::test]
+async fn key_cannot_bring_options_for_sshd() {
+    let plane = installed().await;
+    let (hat, ada) = (unique("hat"), Caller::person(&plane).await);
+    ada.may("wear", &hat).await;
+    let bare = format!("ssh-ed25519 {}", "A".repeat(68));
+    for wrong in [format!("pty {bare}"), format!("{bare}\n"), bare.replacen('A', "\"", 1)] {
+        let request = with_spec(binding(&hat, &ada.spiffe_id), &json!({"tunnelKey": wrong}));
+        ada.create(&request).await.is_refused(422, "spec.tunnelKey");
+    }
+}
+
+#[tokio::test]
+async fn heartbeat_cannot_be_used_to_take_a_hat_off() {
+    const REFUSAL: &str = "spec.heartbeat cannot be added later";
+    let plane = installed().await;
+    let (hat, ada) = (unique("hat"), Caller::person(&plane).await);
+    ada.may("wear", &hat).await;
+    let request = with_spec(binding(&hat, &ada.spiffe_id), &json!({"heartbeat": {"graceSeconds": 120}}));
+    ada.create(&request).await.is_allowed();
+    let change = async |heartbeat: Value| ada.merge(&request, json!({"spec": {"heartbeat": heartbeat}})).await;
+    change(json!({"at": "2026-01-01T00:00:00Z"})).await.is_allowed();
+    change(json!({"graceSeconds": 1})).await.is_refused(422, REFUSAL);
+    change(Value::Null).await.is_allowed();
+    change(json!({"graceSeconds": 120})).await.is_refused(422, REFUSAL);
+}
+
+#[tokio::test]
+async fn tunnel_needs_phones() {
+    let admin = Caller::administrator(&*installed().await).await;
+    let hat = |class: &str| {
+        json!({"apiVersion": "society.zeta.io/v1alpha1", "kind": "Hat", "metadata": {"name": unique("hat")},
+            "spec": {"tunnel": true, "requirements": {"devices": [{"name": "some", "class": class}]}}})
+    };
+    admin.create(&hat("phone")).await.is_allowed();
+    admin.create(&hat("gpu")).await.is_refused(422, "a tunnel leads only to phones");
+}
