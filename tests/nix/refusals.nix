@@ -40,10 +40,13 @@ let
     boot.loader.grub.enable = false;
   };
 
-  # The option of nixos-hardware that our modules look for.
-  board.options.hardware.raspberry-pi.firmware = lib.mkOption {
-    type = lib.types.anything;
-    default = { };
+  # What our modules look for in that of nixos-hardware.
+  board = {
+    options.hardware.raspberry-pi.firmware = lib.mkOption {
+      type = lib.types.anything;
+      default = { };
+    };
+    config.system.activationScripts.raspberry-pi-firmware = "/bin/install-rpi-firmware";
   };
 
   # A cluster of a founder and the machine `subject`, which has the class and the module of the case.
@@ -294,6 +297,25 @@ let
       hatrack.adb.keyFile = null;
       __words = "hatrack.adb.keyFile of subject is not set";
     };
+    "a tunnel without an adb server".worker = {
+      hatrack.tunnel.enable = true;
+      __words = "leads to the phones of its adb server";
+    };
+    "a tunnel without an Ed25519 host key".phone-orchestrator = {
+      hatrack.tunnel.enable = true;
+      services.openssh.hostKeys = [
+        {
+          path = "/etc/ssh/rsa";
+          type = "rsa";
+        }
+      ];
+      __words = "needs sshd with a port and an Ed25519 host key";
+    };
+    "a tunnel whose user may not log in".phone-orchestrator = {
+      hatrack.tunnel.enable = true;
+      services.openssh.settings.AllowUsers = [ "root" ];
+      __words = "keeps the tunnel closed: add hatrack-gate";
+    };
     "more phones than the USB controllers can take".phone-orchestrator = {
       hatrack.agent.expects.phones = 31;
       __words = "is 31, but its USB controllers take at most 30 phones (1 × 30)";
@@ -393,6 +415,10 @@ let
     "a Pi without the module of its board".pi-ai-hat = {
       __unset = "board";
       __words = "subject has no module for its board";
+    };
+    "a Pi whose firmware a trial cannot write".pi-ai-hat = {
+      system.activationScripts.raspberry-pi-firmware = lib.mkForce "true";
+      __words = "hatrack-trial finds no install-rpi-firmware";
     };
     "a Pi of another architecture".pi-ai-hat = {
       nixpkgs.hostPlatform = lib.mkForce "x86_64-linux";
