@@ -29,9 +29,10 @@ pub fn keep_held(folder: &Path, records: &mut RecordFile) {
         let is_held = match withdraw(&id.file(folder, HOLD)) {
             Ok(()) => false,
             Err(TryLockError::WouldBlock) => true,
-            // Nobody can lock what does not exist.
+            // A hold that cannot be looked at may be locked, if there is a tunnel.
             Err(TryLockError::Error(error)) => {
-                ![io::ErrorKind::NotFound, io::ErrorKind::NotADirectory].contains(&error.kind())
+                let is_absent = matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory);
+                !is_absent && record.assignment.tunnel_key.is_some()
             }
         };
         record.is_held = is_held;

@@ -20,7 +20,8 @@ impl Kubernetes {
             verb: Some("patch".to_owned()),
             ..ResourceAttributes::default()
         };
-        self.is_allowed(attributes).await
+        // A user who may not even ask could always wear hats, and still can.
+        self.is_allowed(attributes).await.or_else(|error| if error.is_forbidden() { Ok(false) } else { Err(error) })
     }
 
     /// Returns `false` if there is no heartbeat any more: the binding has gone, or an older program has dropped the field.
