@@ -46,7 +46,7 @@ let
       type = lib.types.anything;
       default = { };
     };
-    config.system.activationScripts.raspberry-pi-firmware = "/bin/install-rpi-firmware";
+    config.system.activationScripts.raspberry-pi-firmware.text = "/bin/install-rpi-firmware";
   };
 
   # A cluster of a founder and the machine `subject`, which has the class and the module of the case.
@@ -417,7 +417,7 @@ let
       __words = "subject has no module for its board";
     };
     "a Pi whose firmware a trial cannot write".pi-ai-hat = {
-      system.activationScripts.raspberry-pi-firmware = lib.mkForce "true";
+      system.activationScripts.raspberry-pi-firmware.text = lib.mkForce "true";
       __words = "hatrack-trial finds no install-rpi-firmware";
     };
     "a Pi of another architecture".pi-ai-hat = {
