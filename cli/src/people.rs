@@ -218,8 +218,8 @@ mod tests {
         let none = Permissions::default;
         for (permissions, wears_supervising_hat, verbs) in [
             (none(), false, "get"),
-            (Permissions { wear: hat(), ..none() }, false, "get create delete"),
-            (Permissions { wear: hat(), ..none() }, true, "get create update delete"),
+            (Permissions { wear: hat(), ..none() }, false, "get create patch delete"),
+            (Permissions { wear: hat(), ..none() }, true, "get create update patch delete"),
             (Permissions { cosign: hat(), ..none() }, false, "get update"),
             (Permissions { supervise: hat(), ..none() }, false, "get update delete"),
         ] {
