@@ -106,6 +106,8 @@ pub struct Config {
     pub root: PathBuf,
     /// The expected numbers of usable devices. The agent writes them to `spec` only when it creates the ClusterNode.
     pub expects: Expected,
+    /// Whether hats with runs may come here: the machine is a node of Kubernetes under the same name, and `hatrack-dra` runs on it.
+    pub runs: bool,
     pub api: Api,
     /// How this machine gets its certificate, which it stores in `kubeconfig` of the state folder. Without this table,
     /// `[api]` names the credentials.
@@ -139,6 +141,7 @@ impl Default for Config {
             listen: SocketAddr::from((Ipv4Addr::LOCALHOST, LISTEN_PORT)),
             root: PathBuf::from("/"),
             expects: Expected::default(),
+            runs: false,
             api: Api::default(),
             enrollment: None,
             discovery: Discovery::default(),
@@ -367,6 +370,8 @@ impl Default for Adb {
 pub struct Wear {
     /// Folder of the files for the services of hats. It must be empty after a reboot.
     pub folder: PathBuf,
+    /// Folder in which `hatrack-dra` has a file for each run that may still use its devices.
+    pub holds: PathBuf,
     /// D-Bus address at which systemd is reached.
     pub bus: String,
     /// How long systemd may take to answer.
@@ -387,6 +392,7 @@ impl Default for Wear {
     fn default() -> Self {
         Self {
             folder: PathBuf::from("/run/hatrack/hats"),
+            holds: PathBuf::from("/run/hatrack/holds"),
             bus: "unix:path=/run/dbus/system_bus_socket".to_owned(),
             deadline: Period::from_secs(10),
             check: Period::from_secs(30),

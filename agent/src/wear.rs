@@ -13,7 +13,7 @@
 //! | [`record`] | what the agent has started, saved before it is done |
 //! | [`targets`] | starts and stops the targets ([`target`]) over D-Bus ([`systemd`], [`unit_signals`]) |
 //! | [`service_files`] | the files that the services of hats read ([`files`]) |
-//! | [`holds`] | keeps a hat from counting as stopped while its tunnel is open |
+//! | [`holds`] | keeps a hat from counting as stopped while its tunnel is open or its container runs |
 //! | [`report`] | `status.worn`, with commands for people ([`manager`]) |
 //!
 //! Each pass compares everything, so a lost signal or a restart loses nothing.

@@ -11,6 +11,7 @@ mod options;
 mod person;
 mod program;
 mod proposals;
+mod run;
 mod token;
 mod values;
 mod wear;
@@ -28,6 +29,7 @@ pub use self::options::{ClusterOptions, Format, MachineOptions, NamespaceOptions
 pub use self::person::{AddPerson, KubeconfigOptions, ListPeople, ManifestFormat, Person, PersonVerb, RemovePerson};
 pub use self::program::{Completions, Init, Manual, Mcp, ProbeNvml};
 pub use self::proposals::{ApplyProposals, CreateProposal, Proposal, ProposalVerb, Proposals, ReviewProposal};
+pub use self::run::{Forward, Logs, Run, RunFiles};
 pub use self::token::{CreateToken, ListTokens, RevokeToken, Token, TokenVerb};
 pub use self::values::{SkillFilter, object_key, object_name, signal_type};
 pub use self::wear::{Adb, RequestOptions, Wear};
@@ -87,6 +89,8 @@ pub enum Command {
     Schedule(Schedule),
     Graph(Graph),
     Wear(Wear),
+    Run(Run),
+    Logs(Logs),
     Adb(Adb),
     Release(Release),
     Cosign(Cosign),
@@ -104,4 +108,6 @@ pub enum Command {
     Manual(Manual),
     #[command(name = hatrack_discover::nvidia::probe::SUBCOMMAND, hide = true)]
     ProbeNvml(ProbeNvml),
+    #[command(subcommand, hide = true)]
+    RunFiles(RunFiles),
 }

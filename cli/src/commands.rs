@@ -11,6 +11,7 @@ mod graph;
 mod hats;
 mod init;
 mod list;
+mod logs;
 mod manifests;
 mod manual;
 mod mcp;
@@ -25,6 +26,8 @@ mod proposal;
 mod proposals;
 mod register;
 mod release;
+mod run;
+mod run_files;
 mod schedule;
 mod signal;
 mod signals;
@@ -64,6 +67,9 @@ pub fn run(command: Command, printer: &Printer) -> anyhow::Result<ExitCode> {
         Command::Schedule(options) => block_on(schedule::run(&options, printer)),
         Command::Graph(options) => block_on(graph::run(&options, printer)),
         Command::Wear(options) => block_on(wear::run(&options, printer)),
+        Command::Run(options) => block_on_streams(run::run(&options, printer)),
+        Command::Logs(options) => block_on_streams(logs::run(&options, printer)),
+        Command::RunFiles(verb) => run_files::run(&verb),
         Command::Adb(options) => block_on(adb::run(&options, printer)),
         Command::Release(options) => block_on(release::run(&options, printer)),
         Command::Cosign(options) => block_on(cosign::run(&options, printer)),
@@ -87,4 +93,12 @@ pub fn run(command: Command, printer: &Printer) -> anyhow::Result<ExitCode> {
 
 fn block_on(command: impl Future<Output = anyhow::Result<Exit>>) -> anyhow::Result<Exit> {
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(command)
+}
+
+/// Does not wait for a thread that is blocked in stdin or stdout when the command has ended.
+fn block_on_streams(command: impl Future<Output = anyhow::Result<Exit>>) -> anyhow::Result<Exit> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let exit = runtime.block_on(command);
+    runtime.shutdown_background();
+    exit
 }

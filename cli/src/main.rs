@@ -2,6 +2,7 @@
 //!
 //! | module | content |
 //! |---|---|
+//! | `archive` | packs and unpacks the files of runs |
 //! | `args` | commands and options |
 //! | `clock` | the current time, which tests set |
 //! | `commands` | one file for each command |
@@ -12,6 +13,7 @@
 //! | `view` | formats data for people |
 //! | `output` | writes to stdout and stderr |
 
+mod archive;
 mod args;
 mod clock;
 mod cluster;

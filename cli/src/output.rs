@@ -8,6 +8,7 @@ use anstream::{AutoStream, ColorChoice};
 use anstyle::Style;
 use hatrack_service::untrusted::{clean_json, clean_lines};
 use serde::Serialize;
+use tokio::io::AsyncWriteExt;
 
 use self::style::paint;
 pub use self::yaml::yaml;
@@ -68,6 +69,13 @@ impl Printer {
         let mut stdout = AutoStream::new(io::stdout(), self.color).lock();
         stdout.write_all(text.as_bytes())?;
         Ok(stdout.flush()?)
+    }
+
+    /// Writes the output of a user's command to stdout, as it is. Other tasks go on while the reader is slow.
+    pub async fn relay(&self, output: &[u8]) -> Result<(), OutputError> {
+        let mut stdout = tokio::io::stdout();
+        stdout.write_all(output).await?;
+        Ok(stdout.flush().await?)
     }
 
     /// Writes data as JSON or YAML. Returns `false` if the format is neither.

@@ -157,6 +157,7 @@ impl Registration {
             storage: Some(inventory.storage),
             interfaces: Some(inventory.interfaces),
             tunnel: before.and_then(|status| status.tunnel.clone()),
+            runs: before.and_then(|status| status.runs),
             hats: before.and_then(|status| status.hats.clone()),
             worn: before.and_then(|status| status.worn.clone()),
             summary: Some(Summary { hats, ..self.inventory.summary() }),

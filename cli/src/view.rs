@@ -19,6 +19,7 @@ pub mod people;
 pub mod phones;
 pub mod proposals;
 pub mod resources;
+pub mod runs;
 pub mod screen;
 pub mod signals;
 pub mod table;

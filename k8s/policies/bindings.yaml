@@ -73,6 +73,10 @@ spec:
         ' to the hat ' + object.spec.hat + ': that takes the verb ' + variables.verb + ' on it'
       message: binding yourself to a hat requires the verb wear on the hat, binding somebody else the verb assign
       reason: Forbidden
+    # A run is recorded as its wearer's, and gets the wearer's folder of the volume.
+    - expression: request.operation != 'CREATE' || !object.spec.?run.hasValue() || variables.verb == 'wear'
+      message: only the wearer may set spec.run
+      reason: Forbidden
     # The finalizer keeps a binding until the operator has recorded its end and revoked its authority. A new binding may have it already, which
     # saves the operator a write.
     - expression: request.operation == 'CREATE' || variables.isKept == variables.wasKept

@@ -20,7 +20,7 @@ spec:
         apiVersions: [v1]
         operations: [UPDATE]
         resources: [deployments]
-        resourceNames: [hatrack-operator, hatrack-workloads]
+        resourceNames: [hatrack-operator, hatrack-runs, hatrack-workloads]
         scope: "*"
   matchConditions:
     - name: by-kubectl-apply

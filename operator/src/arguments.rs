@@ -22,6 +22,8 @@ pub enum Command {
     Run(Box<Run>),
     /// Run the workload controller until SIGTERM: it creates the Deployments of Agents and the claims of Memories. Exit status: 0 stopped, 2 error.
     Workloads(Box<Workloads>),
+    /// Run the controller of runs until SIGTERM: it creates the Jobs of bindings with a command. Exit status: 0 stopped, 2 error.
+    Runs(Box<Runs>),
     /// Check a configuration file and print all settings. Exit status: 0 valid, 2 invalid.
     Check {
         /// Configuration file
@@ -56,6 +58,18 @@ pub struct Workloads {
     #[arg(long, env = "HATRACK_PROBE_IMAGE", value_name = "IMAGE")]
     pub probe_image: String,
     /// Kubeconfig of the service account society-system/hatrack-workloads; not needed in its pod
+    #[arg(long, env = "HATRACK_KUBECONFIG", value_name = "FILE")]
+    pub kubeconfig: Option<PathBuf>,
+    #[command(flatten)]
+    pub log: log::Options,
+}
+
+#[derive(Debug, Args)]
+pub struct Runs {
+    /// Image with `hatrack` as its entry point, which receives the files of a run and serves its results
+    #[arg(long, env = "HATRACK_HELPER_IMAGE", value_name = "IMAGE")]
+    pub helper_image: String,
+    /// Kubeconfig of the service account society-system/hatrack-runs; not needed in its pod
     #[arg(long, env = "HATRACK_KUBECONFIG", value_name = "FILE")]
     pub kubeconfig: Option<PathBuf>,
     #[command(flatten)]

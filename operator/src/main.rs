@@ -26,7 +26,7 @@
 //! | [`readiness`] | while leading | the cache, the time | the conditions `Ready` and `IdentityConflict` |
 //! | [`society`] | while leading | Umwelts, signals, proposals, the time | their statuses; deletions |
 //!
-//! [`workloads`] is a process of its own, with other permissions.
+//! [`workloads`] and [`runs`] are processes of their own, with other permissions.
 //!
 //! **Nothing is admitted or granted before every kind was listed.** An unknown hat would look like a deleted one. Ends do not wait.
 //!
@@ -57,6 +57,7 @@ mod readiness;
 mod reference;
 mod removal;
 mod revocation;
+mod runs;
 mod serve;
 mod society;
 mod unreadable;
@@ -75,6 +76,7 @@ fn main() -> ExitCode {
     let result = match Arguments::parse().command {
         Command::Run(run) => start(*run),
         Command::Workloads(options) => workloads::run(*options),
+        Command::Runs(options) => runs::run(*options),
         Command::Check { file } => check(&file),
     };
     program::exit_code(result, |error| error.downcast_ref::<ConfigError>().map(ConfigError::hint))

@@ -72,7 +72,8 @@ fn status_step(inputs: &Inputs, node: &ClusterNode, class: Class) -> Step {
     let declared = Declared { class, profile: inputs.config.profile };
     let name = &inputs.config.name;
     let desired = status::desired(name, observation.inventory(), node, worn, declared, inputs.now);
-    let desired = ClusterNodeStatus { tunnel: inputs.tunnel.clone(), ..desired };
+    let desired =
+        ClusterNodeStatus { tunnel: inputs.tunnel.clone(), runs: inputs.config.runs.then_some(true), ..desired };
     let current = node.status.as_ref().map(status::ours).unwrap_or_default();
     if status::same(&desired, &current) {
         return Step::UpToDate;

@@ -27,6 +27,7 @@ pub fn desired(
         storage: Some(inventory.storage.clone()),
         interfaces: Some(inventory.interfaces.clone()),
         tunnel: None,
+        runs: None,
         hats: None,
         worn: (!worn.is_empty()).then(|| worn.to_vec()),
         summary: Some(inventory.summary()),

@@ -9,6 +9,7 @@ use hatrack_api::cluster_node::{Device, HatAssignment};
 use hatrack_api::environment::{self, Worn};
 use serde_json::json;
 
+use super::record::Stage;
 use super::wearer_id::WearerId;
 
 /// Services read the files through the group `hatrack`.
@@ -25,8 +26,8 @@ pub struct Texts {
 
 /// Builds the files of a binding. `devices` are the assigned devices that the machine has. While the hat ends, its
 /// phase is `Ending`.
-pub fn texts(node: &str, assignment: &HatAssignment, devices: &[&Device], transitions: i32, is_ending: bool) -> Texts {
-    let phase = if is_ending { "Ending" } else { &assignment.phase };
+pub fn texts(node: &str, assignment: &HatAssignment, devices: &[&Device], transitions: i32, stage: Stage) -> Texts {
+    let phase = if stage == Stage::Ending { "Ending" } else { &assignment.phase };
     let expires = assignment.expires_at.as_ref().map(|time| time.0.to_string());
     let worn = Worn {
         hat: &assignment.name,
@@ -47,6 +48,10 @@ pub fn texts(node: &str, assignment: &HatAssignment, devices: &[&Device], transi
     });
     if let Some(key) = &assignment.tunnel_key {
         document["tunnelKey"] = json!(key);
+    }
+    // Not before the units have started, which may prepare the devices, and not with a part of them.
+    if assignment.run == Some(true) {
+        document["mayRun"] = json!(stage == Stage::Worn && devices.len() == assignment.devices.len());
     }
     Texts { environment, json: format!("{document:#}\n") }
 }
@@ -138,15 +143,28 @@ mod tests {
             }))
         };
         let one = phone("R58");
-        let text = texts("gpu-1", &assignment(), &[&gpu, &one], 7, false).environment;
+        let text = texts("gpu-1", &assignment(), &[&gpu, &one], 7, Stage::Worn).environment;
         let expected = "ANDROID_SERIAL=\"R58\"\nCUDA_VISIBLE_DEVICES=\"GPU-1\"\nHATRACK_ANDROID_SERIALS=\"R58\"\n\
              HATRACK_BINDING=\"u\"\nHATRACK_DEVICES=\"gpu-a phone-b\"\n\
              HATRACK_DEVICE_NODES=\"/dev/nvidia0 /dev/bus/usb/003/017\"\nHATRACK_EXPIRES_AT=\"2026-01-01T00:00:00Z\"\n\
              HATRACK_HAT=\"h\"\nHATRACK_NODE=\"gpu-1\"\nHATRACK_WEARER=\"spiffe://a/b\"\nNVIDIA_VISIBLE_DEVICES=\"GPU-1\"\n\
              HATRACK_FENCING_TOKEN=\"7\"\nHATRACK_PHASE=\"Active\"\n";
         assert_eq!(text, expected);
-        let ending = texts("gpu-1", &assignment(), &[&gpu, &one], 7, true).environment;
+        let ending = texts("gpu-1", &assignment(), &[&gpu, &one], 7, Stage::Ending).environment;
         assert!(ending.contains("HATRACK_PHASE=\"Ending\"\n"));
+    }
+
+    #[test]
+    fn a_run_may_start_after_the_units_and_with_all_devices() {
+        let gpu = device(json!({"name": "gpu-a", "class": "gpu", "health": {"state": "Ready", "reason": "Ok"}}));
+        let may_run = |run, devices: &[&Device], stage| {
+            let assignment = HatAssignment { run, devices: vec!["gpu-a".to_owned()], ..assignment() };
+            serde_json::from_str::<serde_json::Value>(&texts("n", &assignment, devices, 0, stage).json).unwrap()["mayRun"]
+                == true
+        };
+        assert!(may_run(Some(true), &[&gpu], Stage::Worn));
+        assert!(!may_run(None, &[&gpu], Stage::Worn) && !may_run(Some(true), &[], Stage::Worn));
+        assert!(!may_run(Some(true), &[&gpu], Stage::Starting) && !may_run(Some(true), &[&gpu], Stage::Ending));
     }
 
     #[test]
@@ -162,7 +180,7 @@ mod tests {
             let phone =
                 device(json!({"name": "phone-b", "class": "phone", "health": health, "attributes": attributes}));
             let assignment = HatAssignment { devices: vec!["phone-b".to_owned()], ..assignment() };
-            let text = texts("n", &assignment, &[&phone], 0, false).environment;
+            let text = texts("n", &assignment, &[&phone], 0, Stage::Worn).environment;
             let found = text.lines().find(|line| line.starts_with("ANDROID_SERIAL"));
             assert_eq!(found, line, "{text}");
             assert!(!text.lines().any(|line| line.starts_with("LD_PRELOAD")), "{text}");
@@ -173,7 +191,7 @@ mod tests {
     fn files_are_group_readable_and_removed_with_their_folder() {
         let folder = tempfile::tempdir().unwrap();
         let id = WearerId::of(&assignment()).unwrap();
-        write(folder.path(), &id, &texts("n", &assignment(), &[], 0, false)).unwrap();
+        write(folder.path(), &id, &texts("n", &assignment(), &[], 0, Stage::Worn)).unwrap();
         let file = id.file(folder.path(), "env");
         assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o640);
         assert_eq!(fs::read_dir(folder.path().join("h")).unwrap().count(), 2, "no temporary file is left");

@@ -1,5 +1,7 @@
-//! A hold is a file that users of a wearer's devices lock, if they are no units of the hat. The hat has not stopped while it is locked.
-//! [`hatrack_tunnel::access`] has the other side.
+//! Users of a wearer's devices that are no units of the hat have a hold. The hat has not stopped until they give it up.
+//!
+//! The hold of a tunnel is a lock on a file beside those of the wearer; [`hatrack_tunnel::access`] has the other side. That of a run is a file
+//! of `hatrack-dra` with the UID of the binding for its name, because a container outlasts the plugin's process.
 
 use std::fs::{self, File, OpenOptions, Permissions, TryLockError};
 use std::io;
@@ -22,24 +24,30 @@ pub fn offer(folder: &Path, id: &WearerId) -> io::Result<()> {
     hold.set_permissions(Permissions::from_mode(MODE))
 }
 
-/// Takes hats whose units have stopped back to `Ending`, if their holds are locked.
-pub fn keep_held(folder: &Path, records: &mut RecordFile) {
+/// Takes hats whose units have stopped back to `Ending`, if they are held. `of_runs` is the folder of the plugin's holds.
+pub fn keep_held(folder: &Path, of_runs: &Path, records: &mut RecordFile) {
     for record in records.records.values_mut().filter(|record| record.stage == Stage::Ended) {
         let Ok(id) = WearerId::of(&record.assignment) else { continue };
-        let is_held = match withdraw(&id.file(folder, HOLD)) {
+        // A hold that cannot be looked at may be taken, if the binding has a use for it.
+        let by_tunnel = match withdraw(&id.file(folder, HOLD)) {
             Ok(()) => false,
             Err(TryLockError::WouldBlock) => true,
-            // A hold that cannot be looked at may be locked, if there is a tunnel.
-            Err(TryLockError::Error(error)) => {
-                let is_absent = matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory);
-                !is_absent && record.assignment.tunnel_key.is_some()
-            }
+            Err(TryLockError::Error(error)) => !is_absent(&error) && record.assignment.tunnel_key.is_some(),
         };
+        let by_run = match fs::symlink_metadata(of_runs.join(&id.binding)) {
+            Ok(_) => true,
+            Err(error) => !is_absent(&error) && record.assignment.run == Some(true),
+        };
+        let is_held = by_tunnel || by_run;
         record.is_held = is_held;
         if is_held {
             (record.stage, record.ordered) = (Stage::Ending, false);
         }
     }
+}
+
+fn is_absent(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory)
 }
 
 /// Removes a hold that is free, so that nobody can take it any more.

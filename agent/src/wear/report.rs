@@ -104,7 +104,12 @@ fn state_and_message(
             _ if !failed.is_empty() => (WornState::Failed, failure()),
             _ => (WornState::Running, problem.unwrap_or_default().to_owned()),
         },
-        Stage::Ending if record.is_held => (WornState::Stopping, "waiting for its tunnel to close".to_owned()),
+        Stage::Ending if record.is_held && record.assignment.tunnel_key.is_some() => {
+            (WornState::Stopping, "waiting for its tunnel to close".to_owned())
+        }
+        Stage::Ending if record.is_held => {
+            (WornState::Stopping, format!("waiting for its container to end: {}", manager.see_log(&["hatrack-dra"])))
+        }
         Stage::Ending => (WornState::Stopping, problem.map_or_else(waits, str::to_owned)),
         Stage::Ended if record.end.is_none_or(End::is_final) => (WornState::Stopped, String::new()),
         Stage::Ended => (WornState::Failed, record.end.map_or("", End::message).to_owned()),

@@ -29,8 +29,7 @@ impl ServiceFiles {
         // Before the first scan the devices are unknown, so existing files are left as they are.
         let Some(observation) = observation else { return Ok(()) };
         let devices: Vec<&Device> = assigned_devices(observation, &record.assignment).collect();
-        let is_ending = record.stage == Stage::Ending;
-        let texts = files::texts(&self.node, &record.assignment, &devices, record.transitions, is_ending);
+        let texts = files::texts(&self.node, &record.assignment, &devices, record.transitions, record.stage);
         // Not before the units have started: they may still be cleaning the phones.
         let has_tunnel = record.assignment.tunnel_key.is_some() && record.stage == Stage::Worn;
         files::write(&self.folder, &id, &texts)

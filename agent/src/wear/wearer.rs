@@ -1,6 +1,7 @@
 //! The loop that wears hats.
 
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -49,6 +50,8 @@ pub struct Wearer {
     store: RecordStore,
     planner: Planner,
     files: ServiceFiles,
+    /// The folder of the holds of runs.
+    holds: PathBuf,
     targets: Targets,
     problems: Problems,
     trouble: FailureLog,
@@ -71,6 +74,7 @@ impl Wearer {
             retry: config.backoff.max.get(),
             planner: Planner::new(limits),
             files: ServiceFiles { node: config.name.clone(), folder: config.wear.folder.clone() },
+            holds: config.wear.holds.clone(),
             targets: Targets::new(config.wear.clone(), !store.file_exists()),
             store,
             problems: Problems::default(),
@@ -98,11 +102,11 @@ impl Wearer {
         let before = self.stages();
         let (assigned, lease) = (self.assigned(), self.inputs.lease.borrow().clone());
         // An earlier agent may have saved a hat as ended before it looked at the hold.
-        holds::keep_held(&self.files.folder, &mut self.store.current);
+        holds::keep_held(&self.files.folder, &self.holds, &mut self.store.current);
         self.planner.plan(&mut self.store.current, assigned, &lease, &self.clock, &self.files);
         self.report();
         self.problems.common = self.act().await.err();
-        holds::keep_held(&self.files.folder, &mut self.store.current);
+        holds::keep_held(&self.files.folder, &self.holds, &mut self.store.current);
         self.remove_ended();
         for (problem, hint) in self.problems.each() {
             self.trouble.log("hats cannot be started or stopped", &Problem(problem.to_owned()), Some(hint));

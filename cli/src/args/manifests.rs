@@ -60,6 +60,8 @@ pub enum Component {
     /// Its workload controller
     #[value(name = "agents/workloads")]
     AgentsWorkloads,
+    /// The component for `hatrack run`
+    Runs,
     /// A second check of the operator's decisions, for clusters with Gatekeeper
     Gatekeeper,
 }

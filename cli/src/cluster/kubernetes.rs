@@ -7,6 +7,7 @@ mod heartbeat;
 mod node_change;
 mod people;
 pub mod quotas;
+mod runs;
 mod society;
 mod targets;
 mod tokens;
@@ -194,6 +195,11 @@ impl Error {
         let reason = source.message.split_once("forbidden: ").map_or("", |(_, reason)| reason);
         self.is_unauthorized()
             || (self.is_forbidden() && reason.starts_with("User \"") && reason.contains("\" cannot "))
+    }
+
+    /// Whether the user is known, and only a role is missing.
+    pub fn lacks_role(&self) -> bool {
+        self.is_forbidden() && self.lacks_permission()
     }
 
     /// Whether the object, or its resource type, does not exist.
@@ -403,12 +409,15 @@ impl Kubernetes {
         self.checked::<K, _>(self.get_of(&self.api::<K>(), name).await)
     }
 
+    /// The records of all transitions.
+    pub async fn records(&self) -> Result<Vec<HatSwap>, Error> {
+        self.keep(self.list_of(&Api::namespaced(self.client.clone(), SYSTEM_NAMESPACE)).await)
+    }
+
     /// All objects that the scheduler needs.
     pub async fn snapshot(&self) -> Result<Snapshot, Error> {
-        let records: Api<Decoded<HatSwap>> = Api::namespaced(self.client.clone(), SYSTEM_NAMESPACE);
-        let swaps = async { self.keep(self.list_of(&records).await) };
         let (hats, bindings, swaps, policies, nodes) =
-            tokio::try_join!(self.list(), self.list(), swaps, self.list(), self.list())?;
+            tokio::try_join!(self.list(), self.list(), self.records(), self.list(), self.list())?;
         Ok(Snapshot { hats, bindings, swaps, policies, nodes, ..Snapshot::default() })
     }
 

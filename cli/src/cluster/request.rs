@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use hatrack_api::HatBinding;
 use hatrack_api::hat_binding::{DeviceCount, HatBindingSpec, Heartbeat, ServiceAccountRef, Wearer};
+use hatrack_api::run::Run;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::clock;
@@ -23,6 +24,7 @@ pub struct HatRequest {
     /// Lower counts than those of the hat.
     pub devices: Vec<DeviceCount>,
     pub tunnel_key: Option<String>,
+    pub run: Option<Run>,
     /// How long the heartbeat may stop. Without it, the binding has none.
     pub grace: Option<Duration>,
 }
@@ -41,6 +43,7 @@ impl HatRequest {
             node_name: self.node.clone(),
             devices: self.devices.clone(),
             tunnel_key: self.tunnel_key.clone(),
+            run: self.run.clone(),
             heartbeat,
             requested_at,
             ..HatBindingSpec::default()

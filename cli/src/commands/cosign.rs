@@ -11,8 +11,8 @@ use crate::clock;
 use crate::cluster::{Cluster, missing_binding};
 use crate::exit::Exit;
 use crate::identity;
-use crate::output::Printer;
-use crate::view::wearer;
+use crate::output::{Printer, style};
+use crate::view::{runs, wearer};
 
 pub async fn run(options: &Cosign, printer: &Printer) -> anyhow::Result<Exit> {
     let cluster = Cluster::open(&options.cluster).await?;
@@ -43,5 +43,8 @@ pub async fn run(options: &Cosign, printer: &Printer) -> anyhow::Result<Exit> {
     let noun = if count == 1 { "co-signer" } else { "co-signers" };
     let done = if has_signed.get() { "has already co-signed" } else { "has co-signed" };
     printer.ok(&format!("{me} {done} the request of {wearer} for {hat} ({count} {noun})"));
+    for line in signed.spec.run.iter().flat_map(runs::lines) {
+        printer.labelled(style::HINT, "run:", &line);
+    }
     Ok(Exit::Success)
 }

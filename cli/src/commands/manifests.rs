@@ -42,6 +42,7 @@ fn path(component: Component) -> &'static str {
         Component::AgentsPolicies => "agents/policies",
         Component::AgentsRbac => "agents/rbac",
         Component::AgentsWorkloads => "agents/workloads",
+        Component::Runs => "runs",
         Component::Gatekeeper => "policies/gatekeeper",
     }
 }

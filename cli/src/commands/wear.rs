@@ -2,15 +2,15 @@
 
 mod authority;
 mod credentials;
-mod heartbeat;
-mod node;
+pub mod heartbeat;
+pub mod node;
 mod private_folder;
-mod process;
-mod release;
+pub mod process;
+pub mod release;
 pub mod request;
 pub mod session;
 mod tunnel;
-mod wait;
+pub mod wait;
 
 use std::time::Duration;
 
@@ -105,5 +105,11 @@ fn is_same(binding: &HatBinding, request: &HatRequest) -> bool {
     let is_live = !bindings::phase(binding).is_ended() && binding.metadata.deletion_timestamp.is_none();
     let has_node = request.node.is_none() || request.node == binding.spec.node_name;
     let has_devices = request.devices.is_empty() || request.devices == binding.spec.devices;
-    same && is_live && has_node && has_devices && request.name.as_ref().is_none_or(|name| *name == binding.name_any())
+    // A run takes its hat off by itself.
+    let is_plain = binding.spec.run.is_none();
+    same && is_live
+        && has_node
+        && has_devices
+        && is_plain
+        && request.name.as_ref().is_none_or(|name| *name == binding.name_any())
 }

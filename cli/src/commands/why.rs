@@ -6,6 +6,7 @@ use std::path::Path;
 
 use hatrack_api::hat_binding::{Cosignature, Phase, condition};
 use hatrack_api::health::Reason;
+use hatrack_api::run::Run;
 use hatrack_api::{HatBinding, HatSwap};
 use hatrack_hats::throttles::Held;
 use hatrack_hats::{Moment, obstacles, placement};
@@ -29,7 +30,7 @@ use crate::output::style::{self, paint};
 use crate::output::{Printer, lines};
 use crate::view::inventory::indented;
 use crate::view::table::{Cell, Column, Table};
-use crate::view::{age, bindings, health, order, wearer};
+use crate::view::{age, bindings, health, order, runs, wearer};
 
 const SCHEMA: &str = "hatrack.why/v1";
 
@@ -108,6 +109,8 @@ struct Answer {
     /// Time of the request by the requester's clock.
     #[serde(skip_serializing_if = "Option::is_none")]
     requested_at: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    run: Option<Run>,
     cosigned_by: Vec<Cosignature>,
     conditions: Vec<Condition>,
     nodes: Vec<NodeAnswer>,
@@ -209,6 +212,7 @@ impl Answer {
             held: obstacles.first().cloned(),
             obstacles,
             requested_at: binding.spec.requested_at.as_ref().map(|at| at.0.to_string()),
+            run: binding.spec.run.clone(),
             cosigned_by: binding.spec.cosigned_by.clone(),
             conditions: binding.status.as_ref().map(|status| status.conditions.clone()).unwrap_or_default(),
             nodes,
@@ -226,6 +230,7 @@ impl Answer {
             let lines: String = texts.iter().map(|text| indented(text, 2, width)).collect();
             format!("{}\n{lines}", paint(style::HEADING, title))
         };
+        sections.extend(self.run.iter().map(|run| section("Runs", &runs::lines(run))));
         let cosigners = bindings::cosigners(binding, clock::now());
         if !cosigners.is_empty() {
             sections.push(section("Co-signed by", &cosigners));

@@ -29,6 +29,11 @@ pub fn disk(quantity: &Quantity) -> String {
     in_units(quantity, 1000.0, &["B", "kB", "MB", "GB", "TB", "PB"])
 }
 
+/// A size of files in binary units.
+pub fn of_files(bytes: u64) -> String {
+    memory(&Quantity(bytes.to_string()))
+}
+
 /// A quantity that cannot be parsed is quoted: it can be any text.
 fn in_units(quantity: &Quantity, step: f64, units: &[&str]) -> String {
     let Some(mut amount) = bytes(&quantity.0) else { return quote(&quantity.0, MAX_UNPARSED) };

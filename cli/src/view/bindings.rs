@@ -12,7 +12,7 @@ use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 
 use super::table::{Cell, Column, Table};
-use super::{age, health, order, wearer};
+use super::{age, health, order, runs, wearer};
 use crate::cluster::kind::Kind;
 use crate::output::style::{self, paint};
 
@@ -147,10 +147,16 @@ fn table_of<'a>(
             ["DEVICES", "COSIGNED-BY", "REQUESTED-AT", "EXPIRES-AT", "UID"].map(Column::text);
         columns.extend([devices.spare(4), cosigners.spare(5), requested.spare(6), expires.spare(7), uid.spare(8)]);
     }
+    let bindings: Vec<&HatBinding> = bindings.into_iter().collect();
+    let has_runs = bindings.iter().any(|binding| binding.spec.run.is_some());
+    columns.extend(has_runs.then(|| Column::text("RUNS").cut_to(16).free()));
     columns.push(Column::text("WHY").cut_to(24).free());
     let mut table = Table::new(columns);
     for binding in bindings {
-        table.row(row(binding, with_namespace, wide, now));
+        let mut cells = row(binding, with_namespace, wide, now);
+        cells.extend(has_runs.then(|| Cell::optional(binding.spec.run.as_ref().map(runs::command))));
+        cells.push(Cell::plain(why(binding, now)));
+        table.row(cells);
     }
     table
 }
@@ -178,6 +184,7 @@ pub fn short_table(bindings: &[HatBinding], now: Timestamp) -> Table {
     table
 }
 
+/// The cells before the texts of others.
 fn row(binding: &HatBinding, with_namespace: bool, wide: bool, now: Timestamp) -> Vec<Cell> {
     let status = binding.status.clone().unwrap_or_default();
     let phase = status.phase;
@@ -200,7 +207,6 @@ fn row(binding: &HatBinding, with_namespace: bool, wide: bool, now: Timestamp) -
             Cell::optional(binding.uid()),
         ]);
     }
-    cells.push(Cell::plain(why(binding, now)));
     cells
 }
 

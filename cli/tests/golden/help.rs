@@ -36,6 +36,8 @@ fn every_command_has_help() {
         "schedule",
         "graph",
         "wear",
+        "run",
+        "logs",
         "adb",
         "release",
         "cosign",

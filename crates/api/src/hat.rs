@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster_node::device::DeviceClass;
+use crate::run::RunLimits;
 
 /// Condition types of a Hat, written by the operator.
 pub mod condition {
@@ -53,6 +54,11 @@ pub const MAX_DEVICES: i64 = 64;
 #[x_kube(validation = Rule::new("!has(self.tunnel) || !self.tunnel || \
     (has(self.requirements) && has(self.requirements.devices) && self.requirements.devices.exists(d, d.class == 'phone'))")
     .message("a tunnel leads only to phones: add an entry with the class phone to requirements.devices"))]
+#[x_kube(validation = Rule::new("!has(self.run) || (has(self.termSeconds) && self.termSeconds > 0)")
+    .message("a hat with run needs termSeconds: a machine ends a run by it, also without the API server"))]
+#[x_kube(validation = Rule::new("!has(self.run) || !has(self.requirements) || !has(self.requirements.devices) || \
+    self.requirements.devices.all(d, d.class != 'phone')")
+    .message("a container gets no phones: use tunnel instead of run, which brings them to the wearer's computer"))]
 #[serde(rename_all = "camelCase")]
 pub struct HatSpec {
     /// Purpose of the hat, for people.
@@ -89,6 +95,10 @@ pub struct HatSpec {
     /// Whether a wearer may use its phones from another computer, through ssh. Taking it away closes the open tunnels.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tunnel: Option<bool>,
+
+    /// What a wearer may run with `hatrack run`. If absent, nothing. A change does not reach runs that have begun.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub run: Option<RunLimits>,
 
     /// Maximum number of wearers at the same time. Unlimited if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -7,6 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::hat::Authority;
 use crate::patterns;
+use crate::run::Run;
 
 /// The finalizer that keeps a deleted binding until its end is recorded and its authority is revoked. The operator adds it to a
 /// binding that was created without it.
@@ -91,6 +92,10 @@ fn immutable(field: &str) -> kube::core::Rule {
     validation = immutable("nodeName"),
     validation = immutable("devices"),
     validation = immutable("tunnelKey"),
+    // A program that drops the command cannot have shown it to its co-signer.
+    validation = Rule::new("has(self.run) ? (has(oldSelf.run) && self.run == oldSelf.run) : (!has(oldSelf.run) || \
+        (has(self.verdicts) ? self.verdicts.size() : 0) > (has(oldSelf.verdicts) ? oldSelf.verdicts.size() : 0))")
+        .message("spec.run is immutable: delete the binding and ask anew; to co-sign it, upgrade hatrack"),
     // Otherwise anybody who may write a binding could take its hat off.
     validation = Rule::new("!has(self.heartbeat) || (has(oldSelf.heartbeat) && self.heartbeat.graceSeconds == oldSelf.heartbeat.graceSeconds)")
         .message("spec.heartbeat cannot be added later, and its graceSeconds is immutable"),
@@ -136,6 +141,12 @@ pub struct HatBindingSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 80), regex(pattern = patterns::SSH_KEY))]
     pub tunnel_key: Option<String>,
+
+    /// The command that runs once in a container when the binding is Active. The binding is deleted when it ends. Only the wearer may set it,
+    /// and the request waits unless the hat's `run` allows it. Immutable, except that a write which adds a verdict may drop it, which ends the
+    /// run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub run: Option<Run>,
 
     /// Ties the binding to a program that runs, such as `hatrack wear` with a command. It can be removed, but not added later.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -21,6 +21,7 @@ mod patterns;
 pub mod pheromone;
 pub mod proposal;
 pub mod quantity;
+pub mod run;
 pub mod umwelt;
 
 pub use agent::Agent;

@@ -18,3 +18,6 @@ pub const SSH_KEY: &str = r"^ssh-ed25519 [A-Za-z0-9+/]{68}$";
 
 /// A host name or an IP address.
 pub const HOST: &str = r"^[A-Za-z0-9:][-A-Za-z0-9.:]*$";
+
+/// An amount of memory or disk, with a unit.
+pub const BYTES: &str = r"^[1-9][0-9]{0,5}[MGT]i?$";

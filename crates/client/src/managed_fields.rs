@@ -5,17 +5,21 @@
 
 use bytes::Bytes;
 use http::Response;
+use http::header::CONTENT_TYPE;
 use http_body_util::BodyExt;
 use hyper::body::Body;
 
 const KEY: &[u8] = b"managedFields";
 
-/// The same answer with `null` for the `managedFields` of an object, of the items of a list, or of the objects of a watch.
+/// The same answer with `null` for the `managedFields` of an object, of the items of a list, or of the objects of a watch. The log of a pod
+/// is plain text, and stays as it is.
 pub(crate) fn remove<B: Body<Data = Bytes>>(
     response: Response<B>,
 ) -> Response<impl Body<Data = Bytes, Error = B::Error>> {
+    let is_text = response.headers().get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(b"text/plain"));
     let mut filter = Filter::default();
-    response.map(|body| body.map_frame(move |frame| frame.map_data(|chunk| Bytes::from(filter.apply(&chunk)))))
+    let mut filtered = move |chunk: Bytes| if is_text { chunk } else { Bytes::from(filter.apply(&chunk)) };
+    response.map(|body| body.map_frame(move |frame| frame.map_data(&mut filtered)))
 }
 
 /// Follows JSON that arrives in chunks. It counts brackets, so its memory does not depend on the nesting.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use hatrack_api::cluster_node::{ClusterNodeStatus, DeviceClass};
 
-use crate::requirements::{ExpressionError, HAS_TUNNEL};
+use crate::requirements::{ExpressionError, HAS_TUNNEL, TAKES_RUNS};
 
 /// Why a node does not fit.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -106,6 +106,7 @@ impl Misfit {
             Self::NotReady => format!("{nodes} {is} not ready"),
             Self::Stopping => format!("{nodes} {is} still stopping a hat"),
             Self::Expression(expression) if expression == HAS_TUNNEL => format!("{nodes} {has} no tunnel"),
+            Self::Expression(expression) if expression == TAKES_RUNS => format!("{nodes} {has} no plugin for runs"),
             Self::Expression(expression) => format!("{nodes} {does} not meet `{expression}`"),
             Self::NoDevice(class) => format!("{nodes} {has} no {class}"),
             Self::Unusable { class, reason } => format!("{nodes} {has} no usable {class} ({reason})"),

@@ -65,11 +65,11 @@ impl<'a> Best<'a> {
 /// The requirements of a request, or why it asks for more than its hat grants. `None` if it needs no node.
 fn requirements_of(world: &World, binding: &HatBinding) -> Result<Option<Arc<HatRequirements>>, String> {
     let spec = &binding.spec;
-    let is_plain = spec.devices.is_empty() && spec.tunnel_key.is_none();
+    let is_plain = spec.devices.is_empty() && spec.tunnel_key.is_none() && spec.run.is_none();
     let Some(hat) = world.hat(&spec.hat).filter(|_| !is_plain) else {
         return Ok(world.requirements_of(&spec.hat).cloned());
     };
-    let needs = needs(&spec.hat, &hat.spec, &spec.devices, spec.tunnel_key.is_some())?;
+    let needs = needs(&hat.spec, spec)?;
     Ok(needs.map(|needs| Arc::new(HatRequirements::new(&world.evaluator, needs))))
 }
 

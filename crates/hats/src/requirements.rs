@@ -2,7 +2,7 @@
 //!
 //! | variable | fields |
 //! |---|---|
-//! | `node` | `name`, `class`, `profile`, `labels`, `tunnel`, `architecture`, `kernelVersion`, `osImage`, `memory` (quantity), `cpu` {`model`, `cores`, `threads`}, `board` {`vendor`, `model`}, `nixos` {`version`} |
+//! | `node` | `name`, `class`, `profile`, `labels`, `tunnel`, `runs`, `architecture`, `kernelVersion`, `osImage`, `memory` (quantity), `cpu` {`model`, `cores`, `threads`}, `board` {`vendor`, `model`}, `nixos` {`version`} |
 //! | `device` | `name`, `class`, `health` {`state`, `reason`}, `attributes`, `capacity` |
 //!
 //! As in DRA, attributes and capacities can have a domain. `resource.kubernetes.io/pcieRoot` is also available as `pcieRoot` unless that name is
@@ -97,6 +97,9 @@ pub struct Evaluator {
 
 /// The node expression that a request with a tunnel adds to those of its hat.
 pub const HAS_TUNNEL: &str = "node.tunnel";
+
+/// The same for a request with a run.
+pub const TAKES_RUNS: &str = "node.runs";
 
 /// Maximum number of cached expressions, and of cached results. A full cache is cleared.
 const MAX_CACHED: usize = 1 << 18;

@@ -24,6 +24,21 @@ impl Kubernetes {
         self.is_allowed(attributes).await.or_else(|error| if error.is_forbidden() { Ok(false) } else { Err(error) })
     }
 
+    /// Lets a binding outlast this program.
+    pub async fn end_heartbeat(&self, binding: &HatBinding) -> Result<(), Error> {
+        if binding.spec.heartbeat.is_none() {
+            return Ok(());
+        }
+        let patch = Patch::Merge(json!({"metadata": {"uid": binding.uid()}, "spec": {"heartbeat": null}}));
+        let params = PatchParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PatchParams::default() };
+        let patched =
+            self.bindings_api(binding.namespace().as_deref()).patch(&binding.name_any(), &params, &patch).await;
+        patched
+            .map(drop)
+            .map_err(failed("detach the run"))
+            .or_else(|error| if error.is_not_found() { Ok(()) } else { Err(error) })
+    }
+
     /// Returns `false` if there is no heartbeat any more: the binding has gone, or an older program has dropped the field.
     pub async fn beat(&self, binding: &HatBinding) -> Result<bool, Error> {
         let patch = json!({"metadata": {"uid": binding.uid()}, "spec": {"heartbeat": {"at": Time(clock::now())}}});

@@ -81,6 +81,7 @@ async fn find_this_machine(cluster: &Cluster, hat: &Hat) -> anyhow::Result<Strin
                 Cluster::Kubernetes(_) if devices.any(|devices| devices.class == DeviceClass::Phone) => {
                     "`tunnel: true` in the hat brings its phones to this computer".to_owned()
                 }
+                Cluster::Kubernetes(_) if hat.spec.run.is_some() => "`hatrack run` takes the command there".to_owned(),
                 Cluster::Kubernetes(_) => "`hatrack token create` enrolls this machine".to_owned(),
             };
             let hint = format!(

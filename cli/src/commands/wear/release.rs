@@ -39,12 +39,13 @@ pub async fn release(
         signals.next().await;
     };
     tokio::select! {
-        done = retry(cluster, binding, printer) => done,
+        done = take_off(cluster, binding, printer) => done,
         () = interrupted => Err(ReleaseError::Interrupted.into()),
     }
 }
 
-async fn retry(cluster: &Cluster, binding: &HatBinding, printer: &Printer) -> anyhow::Result<()> {
+/// The same without signals.
+pub async fn take_off(cluster: &Cluster, binding: &HatBinding, printer: &Printer) -> anyhow::Result<()> {
     let end = Instant::now() + TOTAL_TIMEOUT;
     let (mut pause, mut is_reported) = (FIRST_PAUSE, false);
     loop {

@@ -1,7 +1,7 @@
 //! The request that the options of a command describe.
 
-use hatrack_api::Hat;
 use hatrack_api::hat_binding::DeviceCount;
+use hatrack_api::{Hat, HatBindingSpec};
 use hatrack_hats::placement::needs;
 use kube::ResourceExt;
 
@@ -38,7 +38,8 @@ fn granted_counts(hat: &Hat, mut counts: Vec<DeviceCount>) -> Result<Vec<DeviceC
     if let Some([twice, _]) = counts.array_windows().find(|[one, next]| one.name == next.name) {
         return Err(CommandError::failed(format!("`--devices` names {} twice", twice.name)).with_hint("keep one count"));
     }
-    let Err(reason) = needs(&hat.name_any(), &hat.spec, &counts, false) else { return Ok(counts) };
+    let request = HatBindingSpec { hat: hat.name_any(), devices: counts, ..HatBindingSpec::default() };
+    let Err(reason) = needs(&hat.spec, &request) else { return Ok(request.devices) };
     let devices = hat.spec.requirements.iter().flat_map(|requirements| &requirements.devices);
     let most: Vec<String> = devices.map(|devices| format!("{}={}", devices.name, devices.count.unwrap_or(1))).collect();
     let hint = if most.is_empty() {

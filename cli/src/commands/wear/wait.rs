@@ -46,6 +46,7 @@ pub struct BindingWatch<'a> {
     known: HatBinding,
     last_progress: String,
     is_unreachable: bool,
+    label: &'static str,
 }
 
 impl<'a> BindingWatch<'a> {
@@ -53,7 +54,22 @@ impl<'a> BindingWatch<'a> {
         let name = binding.name_any();
         let watch = cluster.watch_bindings(binding.namespace().as_deref(), Some(&name))?;
         let (key, known) = (binding.key(), binding.clone());
-        Ok(Self { cluster, printer, watch, key, name, known, last_progress: String::new(), is_unreachable: false })
+        Ok(Self {
+            cluster,
+            printer,
+            watch,
+            key,
+            name,
+            known,
+            last_progress: String::new(),
+            is_unreachable: false,
+            label: "wear:",
+        })
+    }
+
+    /// For the lines of another command.
+    pub fn labelled(self, label: &'static str) -> Self {
+        Self { label, ..self }
     }
 
     /// Waits until the hat is Active.
@@ -214,7 +230,7 @@ impl<'a> BindingWatch<'a> {
     }
 
     fn print(&self, text: &str) {
-        self.printer.labelled(style::HINT, "wear:", text);
+        self.printer.labelled(style::HINT, self.label, text);
     }
 }
 

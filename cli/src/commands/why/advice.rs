@@ -8,7 +8,7 @@ use hatrack_api::health::Reason;
 use hatrack_api::{Hat, HatBinding, HatPolicy};
 use hatrack_hats::explain::Misfit;
 use hatrack_hats::placement::{NodeFit, needs};
-use hatrack_hats::requirements::HAS_TUNNEL;
+use hatrack_hats::requirements::{HAS_TUNNEL, TAKES_RUNS};
 use hatrack_hats::throttles::{Held, Rule};
 use hatrack_hats::{World, health, umwelts};
 use kube::ResourceExt;
@@ -111,6 +111,9 @@ impl Advisor<'_> {
         } else if self.lacks_tunnel() {
             "give a machine with phones a tunnel: `hatrack.tunnel.enable` on NixOS, else `[tunnel]` in agent.toml"
                 .to_owned()
+        } else if self.lacks_plugin() {
+            "a run needs a member of Kubernetes with `hatrack-dra`: on NixOS `hatrack.k3s.enable` and `hatrack.society.runs.enable`, else `runs = true` in agent.toml"
+                .to_owned()
         } else if self.asks_too_much() {
             format!(
                 "run `hatrack release {}{option}`, and request no more than `hatrack hats {hat}{option}` shows",
@@ -142,10 +145,24 @@ impl Advisor<'_> {
             .any(|(name, fit)| matches!(fit, Err(Misfit::Expression(text)) if text == HAS_TUNNEL) && has_phone(name))
     }
 
+    /// Whether a node with the right class of devices might fit if it took runs.
+    fn lacks_plugin(&self) -> bool {
+        let hat = self.world.hat(&self.binding.spec.hat);
+        let requests =
+            hat.and_then(|hat| hat.spec.requirements.as_ref()).map(|needs| &needs.devices[..]).unwrap_or_default();
+        let has_devices = |name: &str| {
+            let devices = self.world.node(name).map(|node| node.devices()).unwrap_or_default();
+            requests.iter().all(|request| devices.iter().any(|device| device.class == request.class))
+        };
+        self.nodes
+            .iter()
+            .any(|(name, fit)| matches!(fit, Err(Misfit::Expression(text)) if text == TAKES_RUNS) && has_devices(name))
+    }
+
     fn asks_too_much(&self) -> bool {
         let spec = &self.binding.spec;
         let hat = self.world.hat(&spec.hat);
-        hat.is_some_and(|hat| needs(&spec.hat, &hat.spec, &spec.devices, spec.tunnel_key.is_some()).is_err())
+        hat.is_some_and(|hat| needs(&hat.spec, spec).is_err())
     }
 
     /// A node that fails a selector about the memory of GPUs because it is unknown.

@@ -13,7 +13,7 @@ use crate::cluster::kind::Kind;
 use crate::output::style;
 use crate::view::cluster_view::Event;
 use crate::view::table::{Part, Table, wrap};
-use crate::view::{agents, bindings, device, nodes, proposals, signals, wearer};
+use crate::view::{agents, bindings, device, nodes, proposals, runs, signals, wearer};
 
 /// Width of long texts.
 const WIDTH: usize = 74;
@@ -101,6 +101,9 @@ fn binding_details(binding: &HatBinding, now: Timestamp) -> (Text, Vec<String>) 
     let end = bindings::term(&status, now);
     text.line(&place.chain(devices).chain(end).collect::<Vec<_>>().join(", "));
     text.styled(&bindings::why(binding, now), style::WARNING);
+    for line in binding.spec.run.iter().flat_map(runs::lines) {
+        text.line(&format!("run: {line}"));
+    }
     for cosigner in bindings::cosigners(binding, now) {
         text.line(&format!("co-signed by {cosigner}"));
     }

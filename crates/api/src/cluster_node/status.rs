@@ -47,6 +47,10 @@ pub struct ClusterNodeStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tunnel: Option<Tunnel>,
 
+    /// True if the machine is a node of Kubernetes with the plugin that gives runs their devices.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub runs: Option<bool>,
+
     /// Hats that are assigned to the node. Written by the operator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = ClusterNodeStatus::MAX_HATS))]
@@ -313,6 +317,9 @@ pub struct HatAssignment {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 80), regex(pattern = patterns::SSH_KEY))]
     pub tunnel_key: Option<String>,
+    /// True if the binding has `spec.run`. Only then a container gets its devices.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub run: Option<bool>,
 }
 
 impl HatAssignment {

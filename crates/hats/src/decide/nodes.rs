@@ -111,11 +111,12 @@ impl Decision {
             // The hats may not be listed yet.
             None => known.and_then(|hat| hat.tunnel_key.as_ref()),
         };
+        let run = spec.run.is_some().then_some(true);
         let is_current = |hat: &&HatAssignment| {
             (&hat.name, &hat.wearer, &*hat.phase) == (&spec.hat, &spec.wearer.spiffe_id, status.phase.as_str())
                 && (&hat.devices, &hat.expires_at) == (&status.devices, &status.expires_at)
                 && hat.grace_seconds.is_some()
-                && hat.tunnel_key.as_ref() == tunnel_key
+                && (hat.tunnel_key.as_ref(), hat.run) == (tunnel_key, run)
         };
         if let Some(hat) = known.filter(is_current) {
             return Some(Cow::Borrowed(hat));
@@ -129,6 +130,7 @@ impl Decision {
             expires_at: status.expires_at.clone(),
             grace_seconds: known.and_then(|hat| hat.grace_seconds).or_else(|| Some(self.grace())),
             tunnel_key: tunnel_key.cloned(),
+            run,
         }))
     }
 }

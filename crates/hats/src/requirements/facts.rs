@@ -43,7 +43,8 @@ const MAX_SIGNATURES: usize = 1 << 16;
 impl Signatures {
     pub fn of_node(&self, node: &ClusterNode) -> Signature {
         let system = node.status.as_ref().and_then(|status| status.system.as_ref());
-        self.assign(format!("{:?}|{:?}|{}|{system:?}", node.spec.class, node.spec.profile, has_tunnel(node)))
+        let offers = (has_tunnel(node), takes_runs(node));
+        self.assign(format!("{:?}|{:?}|{offers:?}|{system:?}", node.spec.class, node.spec.profile))
     }
 
     pub fn of_device(&self, device: &Device) -> Signature {
@@ -165,6 +166,7 @@ pub fn node(node: &ClusterNode, functions: &Context<'_>) -> Value {
     fields.text("class", Some(node.spec.class.as_str()));
     fields.text("profile", node.spec.profile.map(hatrack_api::cluster_node::Profile::as_str));
     fields.set("tunnel", Value::Bool(has_tunnel(node)));
+    fields.set("runs", Value::Bool(takes_runs(node)));
     // `cost::INPUT` relies on this limit.
     let labels = node.metadata.labels.iter().flatten().take(64);
     fields.set("labels", map(labels.map(|(key, value)| (key.clone(), string(value))).collect()));
@@ -193,6 +195,10 @@ pub fn node(node: &ClusterNode, functions: &Context<'_>) -> Value {
 
 fn has_tunnel(node: &ClusterNode) -> bool {
     node.status.as_ref().is_some_and(|status| status.tunnel.is_some())
+}
+
+fn takes_runs(node: &ClusterNode) -> bool {
+    node.status.as_ref().is_some_and(|status| status.runs == Some(true))
 }
 
 /// The value of `device` in expressions.

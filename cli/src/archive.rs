@@ -1,0 +1,144 @@
+//! The tar archives in which files go to a run, and results come back. All of them stream.
+
+mod pack;
+pub mod select;
+mod unpack;
+
+use std::fmt::Write as _;
+use std::io::{self, Read};
+
+use ring::digest::{Context, SHA256};
+
+pub use self::pack::pack;
+pub use self::unpack::{Target, Unpacked, unpack};
+
+/// Computes the SHA-256 of what is read through it.
+pub struct Digested<R> {
+    reader: R,
+    digest: Context,
+}
+
+impl<R: Read> Digested<R> {
+    pub fn new(reader: R) -> Self {
+        Self { reader, digest: Context::new(&SHA256) }
+    }
+
+    /// Reads the rest, and returns the digest in hexadecimal digits.
+    pub fn finish(mut self) -> io::Result<String> {
+        io::copy(&mut self, &mut io::sink())?;
+        Ok(self.digest.finish().as_ref().iter().fold(String::new(), |mut text, byte| {
+            _ = write!(text, "{byte:02x}");
+            text
+        }))
+    }
+}
+
+impl<R: Read> Read for Digested<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let length = self.reader.read(buffer)?;
+        self.digest.update(&buffer[..length]);
+        Ok(length)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::os::unix::fs::{PermissionsExt, symlink};
+    use std::path::{Path, PathBuf};
+
+    use tempfile::TempDir;
+
+    use super::*;
+
+    fn folder(files: &[(&str, &str)]) -> TempDir {
+        let folder = TempDir::new().unwrap();
+        for (name, text) in files {
+            let path = folder.path().join(name);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, text).unwrap();
+        }
+        folder
+    }
+
+    fn packed(root: &Path) -> Vec<u8> {
+        let mut archive = Vec::new();
+        pack(root, &select::all(root).unwrap(), &mut archive).unwrap();
+        archive
+    }
+
+    #[test]
+    fn what_git_ignores_is_left_out_and_named() {
+        let files = [
+            (".gitignore", "data/\n*.log\n"),
+            (".git/HEAD", ""),
+            ("a.py", ""),
+            ("data/x", ""),
+            ("data/y", ""),
+            ("s/b.log", ""),
+        ];
+        let folder = folder(&files);
+        let chosen = |include: &[PathBuf]| {
+            let found = select::of_project(folder.path(), include, u64::MAX).unwrap();
+            (
+                found.paths.iter().map(|path| path.display().to_string()).collect::<Vec<_>>().join(" "),
+                found.left_out.join(" "),
+            )
+        };
+        assert_eq!(chosen(&[]), (".gitignore a.py s".to_owned(), "data/ s/b.log".to_owned()));
+        assert_eq!(
+            chosen(&["data/x".into()]),
+            (".gitignore a.py data data/x s".to_owned(), "data/y s/b.log".to_owned())
+        );
+        assert!(select::of_project(folder.path(), &["nowhere".into()], u64::MAX).is_err());
+        assert!(select::of_project(folder.path(), &[], 1024).err().unwrap().to_string().contains("limit"));
+    }
+
+    #[test]
+    fn equal_files_give_an_equal_archive_that_unpacks_whole() {
+        let long = format!("{}/ü $x", "d".repeat(200));
+        let [one, other] = [0, 1].map(|_| folder(&[("run", "#!"), (&long, "text")]));
+        for folder in [&one, &other] {
+            fs::set_permissions(folder.path().join("run"), fs::Permissions::from_mode(0o700)).unwrap();
+            symlink(&long, folder.path().join("link")).unwrap();
+        }
+        let (archive, work) = (packed(one.path()), TempDir::new().unwrap());
+        assert_eq!(archive, packed(other.path()));
+        assert_eq!(unpack(&archive[..], work.path(), Target::Pod).unwrap().files, 2);
+        assert_eq!(fs::read_to_string(work.path().join("link")).unwrap(), "text");
+        assert_eq!(fs::metadata(work.path().join("run")).unwrap().permissions().mode() & 0o777, 0o777);
+    }
+
+    #[test]
+    fn a_cut_archive_is_an_error_and_replaces_no_file_by_a_part() {
+        let new = "n".repeat(2000);
+        let (archive, here) = (packed(folder(&[("a", &new)]).path()), folder(&[("a", "old")]));
+        for length in (0..archive.len()).step_by(256) {
+            assert!(unpack(&archive[..length], here.path(), Target::Computer).is_err(), "{length}");
+            assert!(["old", &new].contains(&&*fs::read_to_string(here.path().join("a")).unwrap()));
+            assert_eq!(fs::read_dir(here.path()).unwrap().count(), 1);
+        }
+    }
+
+    #[test]
+    fn results_stay_within_their_folder() {
+        let (outside, here, there) = (folder(&[("a", "mine")]), folder(&[]), folder(&[("a", "theirs")]));
+        symlink(outside.path(), there.path().join("out")).unwrap();
+        symlink(outside.path().join("a"), here.path().join("a")).unwrap();
+        let unpacked = unpack(&packed(there.path())[..], here.path(), Target::Computer).unwrap();
+        assert_eq!((unpacked.links, here.path().join("out").exists()), (vec!["out".to_owned()], false));
+        symlink(outside.path(), here.path().join("sub")).unwrap();
+        assert!(unpack(&packed(folder(&[("sub/a", "theirs")]).path())[..], here.path(), Target::Computer).is_err());
+        for name in ["../a".to_owned(), outside.path().join("a").display().to_string()] {
+            let mut header = tar::Header::new_old();
+            header.as_old_mut().name[..name.len()].copy_from_slice(name.as_bytes());
+            header.set_size(0);
+            header.set_mode(0o644);
+            header.set_cksum();
+            let archive = [header.as_bytes(), &[0; 1024][..]].concat();
+            let error = unpack(&archive[..], here.path(), Target::Computer).unwrap_err();
+            assert!(format!("{error:#}").contains("out of the folder"), "{error:#}");
+        }
+        assert_eq!(fs::read_to_string(outside.path().join("a")).unwrap(), "mine");
+    }
+}

@@ -1,0 +1,97 @@
+//! `hatrack logs`: the output of a run.
+
+use hatrack_api::run::container;
+use hatrack_api::{HatBinding, HatSwap};
+use kube::ResourceExt;
+
+use super::run::job::Job;
+use super::run::log::{self, Cursor};
+use super::wear::process::Signals;
+use super::wear::wait::{BindingWatch, WaitResult};
+use crate::args::Logs;
+use crate::clock;
+use crate::cluster::Cluster;
+use crate::errors::CommandError;
+use crate::exit::Exit;
+use crate::output::Printer;
+use crate::view::bindings;
+
+pub async fn run(options: &Logs, printer: &Printer) -> anyhow::Result<Exit> {
+    let cluster = Cluster::open(&options.cluster).await?;
+    let kubernetes = super::run::kubernetes(&cluster)?;
+    let (name, namespace) = (&options.name, options.namespace.as_deref().unwrap_or_else(|| cluster.namespace()));
+    let binding = cluster.binding(namespace, name).await?;
+    if binding.as_ref().is_some_and(|binding| binding.spec.run.is_none()) {
+        return Err(CommandError::refused(format!("the binding {name} is no run"), "`hatrack run` makes one").into());
+    }
+    let uid = match &binding {
+        Some(binding) => binding.uid(),
+        None => last_uid(&kubernetes.records().await?, namespace, name),
+    };
+    let job = Job::new(kubernetes, uid.ok_or_else(|| cluster.not_found::<HatBinding>(name))?, printer);
+    let mut state = job.look().await?;
+    if let Some(binding) = binding.filter(|binding| !state.has_job && !bindings::phase(binding).is_ended()) {
+        if !options.follow {
+            printer.no(&format!("{name} has not started, or is not yours: {}", bindings::phase(&binding)));
+            printer.hint(&format!("`hatrack why -n {namespace} {name}` says more{}", waits(&binding)));
+            return Ok(Exit::No);
+        }
+        if let Some(code) = until_begun(&cluster, &binding, &job).await? {
+            return Ok(Exit::Code(code));
+        }
+        state = job.look().await?;
+    }
+    if !state.has_job {
+        let message = format!(
+            "{name} has no output for you: it has never started, has ended more than a day ago, or is another's"
+        );
+        return Err(CommandError::refused(message, "only the wearer may read the output").into());
+    }
+    if options.follow {
+        let mut signals = Signals::open()?;
+        let followed = async {
+            let state = job.until(|state| state.has_started(container::COMMAND) || state.cause.is_some()).await?;
+            Ok(job.with_cause(log::follow(&job, state).await?).await.conclude(printer))
+        };
+        return tokio::select! {
+            exit = followed => exit,
+            code = signals.next() => Ok(Exit::Code(code)),
+        };
+    }
+    if state.has_started(container::COMMAND) {
+        log::show(&job, &state.pod_name(), &mut Cursor::default(), false).await??;
+    }
+    if state.is_over() {
+        job.with_cause(state).await.conclude(printer);
+    } else {
+        printer.hint("the run goes on: `--follow` shows the rest");
+    }
+    Ok(Exit::Success)
+}
+
+fn waits(binding: &HatBinding) -> String {
+    let why = bindings::why(binding, clock::now());
+    if why.is_empty() { why } else { format!(" ({why})") }
+}
+
+/// Waits for the hat, and then a while for the Job. Returns the exit code after a signal.
+async fn until_begun(cluster: &Cluster, binding: &HatBinding, job: &Job<'_>) -> anyhow::Result<Option<u8>> {
+    let (mut watch, mut signals) =
+        (BindingWatch::open(cluster, binding, job.printer)?.labelled("run:"), Signals::open()?);
+    Ok(match watch.until_active(None, &mut signals).await? {
+        WaitResult::Interrupted(code) => Some(code),
+        WaitResult::NotGranted(_) => None,
+        WaitResult::Active(_) => tokio::select! {
+            _ = tokio::time::timeout(std::time::Duration::from_secs(30), job.until(|state| state.has_job)) => None,
+            code = signals.next() => Some(code),
+        },
+    })
+}
+
+/// The UID of the newest binding that had this name.
+fn last_uid(records: &[HatSwap], namespace: &str, name: &str) -> Option<String> {
+    let bindings =
+        records.iter().filter_map(|record| Some((record.spec.occurred_at.0, record.spec.binding_ref.as_ref()?)));
+    let named = bindings.filter(|(_, binding)| binding.namespace == namespace && binding.name == name);
+    named.max_by_key(|(time, _)| *time).map(|(_, binding)| binding.uid.clone())
+}

@@ -1,0 +1,155 @@
+//! How a run stands, by its Job and its pod. They are polled: a wearer may read each only from some moment on, and a watch can die unseen.
+
+use std::cell::{Cell, RefCell};
+use std::time::Duration;
+
+use hatrack_api::run::{annotation, container};
+use k8s_openapi::api::core::v1::{ContainerState, ContainerStateTerminated, Pod};
+use kube::ResourceExt;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::cluster::kubernetes::{Error, Kubernetes};
+use crate::errors;
+use crate::exit::Exit;
+use crate::output::{Printer, style};
+use crate::view::age;
+
+/// Limits of the time between two looks. It grows with the wait.
+const POLL: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(2));
+
+/// The controller names the cause a moment after the command has ended, unless it is down.
+const CAUSE_TIMEOUT: Duration = Duration::from_secs(10);
+
+#[derive(Default)]
+pub struct State {
+    pub has_job: bool,
+    pub cause: Option<String>,
+    pub pod: Option<Pod>,
+}
+
+impl State {
+    pub fn container(&self, name: &str) -> Option<&ContainerState> {
+        let status = self.pod.as_ref()?.status.as_ref()?;
+        let mut all = status.init_container_statuses.iter().chain(&status.container_statuses).flatten();
+        all.find(|status| status.name == name)?.state.as_ref()
+    }
+
+    pub fn has_started(&self, name: &str) -> bool {
+        self.container(name).is_some_and(|state| state.running.is_some() || state.terminated.is_some())
+    }
+
+    pub fn end_of(&self, name: &str) -> Option<&ContainerStateTerminated> {
+        self.container(name)?.terminated.as_ref()
+    }
+
+    /// Whether the command has ended, or will never start.
+    pub fn is_over(&self) -> bool {
+        let is_running = self.container(container::COMMAND).is_some_and(|state| state.running.is_some());
+        self.end_of(container::COMMAND).is_some() || (self.cause.is_some() && !is_running)
+    }
+
+    /// Whether results can be fetched, now or in a moment.
+    pub fn serves_results(&self) -> bool {
+        self.container(container::RESULTS).is_some_and(|state| state.terminated.is_none())
+    }
+
+    pub fn pod_name(&self) -> String {
+        self.pod.as_ref().map(ResourceExt::name_any).unwrap_or_default()
+    }
+
+    /// Prints the last line.
+    pub fn conclude(&self, printer: &Printer) -> Exit {
+        let cause = self.cause.as_deref().unwrap_or("the controller of runs has not said why");
+        let Some(end) = self.end_of(container::COMMAND) else {
+            printer.no(&format!("the run has ended: {cause}"));
+            return Exit::No;
+        };
+        let times = end.started_at.as_ref().zip(end.finished_at.as_ref()).filter(|(start, _)| start.0.as_second() > 0);
+        let time = times.map(|(start, end)| format!(" after {}", age::between(start.0, end.0))).unwrap_or_default();
+        let text = format!("ended with {}{time}: {cause}", end.exit_code);
+        if end.exit_code == 0 {
+            printer.ok(&text)
+        } else {
+            printer.no(&text)
+        }
+        Exit::Code(end.exit_code.try_into().unwrap_or(u8::MAX))
+    }
+}
+
+pub struct Job<'a> {
+    pub kubernetes: &'a Kubernetes,
+    pub printer: &'a Printer,
+    /// UID of the binding.
+    binding: String,
+    had_job: Cell<bool>,
+    is_unreachable: Cell<bool>,
+    last_wait: RefCell<String>,
+}
+
+impl<'a> Job<'a> {
+    pub fn new(kubernetes: &'a Kubernetes, binding: String, printer: &'a Printer) -> Self {
+        let (had_job, is_unreachable, last_wait) = Default::default();
+        Self { kubernetes, printer, binding, had_job, is_unreachable, last_wait }
+    }
+
+    /// Also says why the command has not started, if that is new.
+    pub async fn look(&self) -> Result<State, Error> {
+        let Some(job) = self.kubernetes.job_of_run(&self.binding).await? else {
+            let cause = self.had_job.get().then(|| "its Job was deleted".to_owned());
+            return Ok(State { cause, ..State::default() });
+        };
+        self.had_job.set(true);
+        let note = |name| job.annotations().get(name).cloned();
+        let pod = match note(annotation::POD) {
+            Some(name) => self.kubernetes.pod_of_run(&name).await?,
+            None => None,
+        };
+        let state = State { has_job: true, cause: note(annotation::CAUSE), pod };
+        let waits = note(annotation::WAITS).filter(|_| state.cause.is_none() && !state.has_started(container::COMMAND));
+        if let Some(waits) = waits.filter(|waits| *waits != self.last_wait.replace(waits.clone())) {
+            self.say(&format!("waiting: {waits}"));
+        }
+        Ok(state)
+    }
+
+    /// Waits for a state, also while the cluster is unreachable. The caller limits the time.
+    pub async fn until(&self, is_wanted: impl Fn(&State) -> bool) -> Result<State, Error> {
+        let began = Instant::now();
+        loop {
+            match self.look().await {
+                Ok(state) => {
+                    if self.is_unreachable.replace(false) {
+                        self.printer.note("the cluster answers again");
+                    }
+                    if is_wanted(&state) {
+                        return Ok(state);
+                    }
+                }
+                // A new permission takes a moment to reach each API server.
+                Err(error) if error.lacks_role() => {}
+                Err(error) if !error.is_transient() => return Err(error),
+                Err(_) if self.is_unreachable.replace(true) => {}
+                Err(error) => {
+                    errors::report(&error.into(), self.printer);
+                    self.printer.note("the run goes on; trying again");
+                }
+            }
+            sleep((began.elapsed() / 50).clamp(POLL.0, POLL.1)).await;
+        }
+    }
+
+    /// The state with the cause of the end, if that comes soon.
+    pub async fn with_cause(&self, state: State) -> State {
+        if state.cause.is_some() {
+            return state;
+        }
+        match timeout(CAUSE_TIMEOUT, self.until(|state| state.cause.is_some())).await {
+            Ok(Ok(newer)) => State { cause: newer.cause, ..state },
+            _ => state,
+        }
+    }
+
+    pub fn say(&self, text: &str) {
+        self.printer.labelled(style::HINT, "run:", text);
+    }
+}

@@ -1,0 +1,53 @@
+//! Formats runs.
+
+use hatrack_api::run::{Run, RunLimits, Size};
+
+use super::amount;
+
+/// The command as a shell would take it.
+pub fn command(run: &Run) -> String {
+    run.command.iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ")
+}
+
+fn quoted(word: &str) -> String {
+    shlex::Quoter::new().allow_nul(true).quote(word).map_or_else(|_| word.to_owned(), Into::into)
+}
+
+/// All that a co-signer signs, a line for each part.
+pub fn lines(run: &Run) -> Vec<String> {
+    let mut lines = vec![command(run), format!("in {}, size {}", run.image, run.size)];
+    lines.extend(run.env.iter().map(|variable| format!("with {}={}", variable.name, quoted(&variable.value))));
+    let files = run.files.iter();
+    lines.extend(files.map(|files| {
+        format!("with files of {}, SHA-256 {}", amount::of_files(files.bytes.unsigned_abs()), files.sha256)
+    }));
+    lines.extend(run.terminal.then(|| "with a terminal, at which the wearer types".to_owned()));
+    lines.extend(run.output.iter().map(|output| format!("the wearer fetches {}", quoted(output))));
+    if run.output.is_some() || !run.ports.is_empty() {
+        lines.push("the wearer can reach its ports".to_owned());
+    }
+    lines
+}
+
+/// `cpu 8, memory 32Gi`.
+pub fn size(size: &Size) -> String {
+    let disk = size.disk.as_ref().map(|disk| format!(", disk {disk}")).unwrap_or_default();
+    format!("cpu {}, memory {}{disk}", size.cpu.0, size.memory)
+}
+
+pub fn sizes(limits: &RunLimits) -> String {
+    limits.sizes.iter().map(|one| format!("{} ({})", one.name, size(one))).collect::<Vec<_>>().join(", ")
+}
+
+/// `a, b, c and 2 more`.
+pub fn some(names: &[String]) -> String {
+    match names.split_at_checked(8) {
+        Some((named, rest)) if !rest.is_empty() => format!("{} and {} more", named.join(", "), rest.len()),
+        _ => names.join(", "),
+    }
+}
+
+/// `1 file, 3 KiB`.
+pub fn files(count: usize, bytes: u64) -> String {
+    format!("{count} file{}, {}", if count == 1 { "" } else { "s" }, amount::of_files(bytes))
+}

@@ -1,0 +1,244 @@
+//! Runs: a command that is part of a binding, and runs in a container while the hat is worn.
+//!
+//! The controller of runs, the kubelet plugin and the command line find each other's objects by the names in this module.
+
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+use kube::KubeSchema;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::patterns;
+
+/// Namespace of the Jobs, pods, claims and volumes of runs.
+pub const NAMESPACE: &str = "society-runs";
+
+/// Label of the objects of a run, with the UID of its binding.
+pub const LABEL: &str = "society.zeta.io/run";
+
+/// Name of the kubelet plugin, as the driver in a claim.
+pub const DRIVER: &str = "society.zeta.io";
+
+/// The one request and device of a run's claim, which stands for all devices of the hat.
+pub const CLAIMED: &str = "hat";
+
+/// The working folder of a command with files or results.
+pub const WORK: &str = "/work";
+
+/// The port of a pod at which its results are served. It is above the ports that Linux picks by itself.
+pub const RESULTS_PORT: u16 = 61_999;
+
+/// Seconds between SIGTERM and SIGKILL. With the time to notice the end, it is below the 30 s that a node has to stop a hat.
+pub const STOP_SECONDS: i64 = 20;
+
+/// Maximum size of the archive of a run's files, in bytes.
+pub const MAX_FILES: i64 = 200 << 20;
+
+/// Names of the containers of a run.
+pub mod container {
+    /// Receives the files, before the others start.
+    pub const FILES: &str = "files";
+    /// Runs the command. Only this one has the devices.
+    pub const COMMAND: &str = "command";
+    /// Serves the results.
+    pub const RESULTS: &str = "results";
+}
+
+/// Annotations of a run's Job, by which the controller tells the wearer how the run stands.
+pub mod annotation {
+    /// Name of the pod, once the wearer may reach it.
+    pub const POD: &str = "society.zeta.io/pod";
+    /// Why the command has not started yet.
+    pub const WAITS: &str = "society.zeta.io/waits";
+    /// Why the run has ended. It is written once.
+    pub const CAUSE: &str = "society.zeta.io/cause";
+}
+
+const NAME_PREFIX: &str = "run-";
+
+/// The name of the Job, claim, Role and RoleBinding of the binding with this UID.
+pub fn name_of(binding: &str) -> String {
+    format!("{NAME_PREFIX}{binding}")
+}
+
+/// The UID of the binding in such a name.
+pub fn binding_of(name: &str) -> Option<&str> {
+    name.strip_prefix(NAME_PREFIX).filter(|uid| crate::cluster_node::is_label(uid))
+}
+
+/// What the wearers of a hat may run.
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
+#[serde(rename_all = "camelCase")]
+pub struct RunLimits {
+    /// Allowed images. `registry.example.org/ml/*` allows all below a path, `python:*` all tags, and `*` every image. The first entry without
+    /// `*` is the default.
+    #[schemars(
+        length(min = 1, max = 32),
+        inner(length(max = 256), regex(pattern = r"^(\*|[A-Za-z0-9][-A-Za-z0-9._:/@]*([/:]\*)?)$"))
+    )]
+    pub images: Vec<String>,
+
+    /// Allowed sizes. The first is the default.
+    #[schemars(length(min = 1, max = 16))]
+    #[x_kube(merge_strategy = ListMerge::Map(vec!["name".to_owned()]))]
+    pub sizes: Vec<Size>,
+
+    /// Name of a PersistentVolumeClaim in `society-runs`. Each wearer has a folder of it as `/data`, which outlasts its runs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253), regex(pattern = patterns::NAME))]
+    pub volume: Option<String>,
+
+    /// Seconds after which a run ends if its command has not started, as on a full node or without its image. Defaults to 600.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 86_400))]
+    pub start_seconds: Option<i64>,
+}
+
+impl RunLimits {
+    /// The image of a run that names none.
+    pub fn default_image(&self) -> Option<&str> {
+        self.images.iter().map(String::as_str).find(|image| !image.ends_with('*'))
+    }
+
+    /// Whether an entry of `images` allows this image.
+    pub fn allows(&self, image: &str) -> bool {
+        self.images.iter().any(|entry| match entry.strip_suffix('*') {
+            None => entry == image,
+            // With a path after it, a colon is that of a registry's port.
+            Some(prefix) => image.strip_prefix(prefix).is_some_and(|rest| {
+                !rest.is_empty() && !rest.contains("..") && !(prefix.ends_with(':') && rest.contains('/'))
+            }),
+        })
+    }
+
+    /// The size of a run, or why the hat `name` does not allow the run.
+    pub fn size_of(&self, name: &str, run: &Run) -> Result<&Size, String> {
+        if !self.allows(&run.image) {
+            return Err(format!("the hat {name} does not allow the image {}", run.image));
+        }
+        let size = self.sizes.iter().find(|size| size.name == run.size);
+        size.ok_or_else(|| format!("the hat {name} has no size named {}", run.size))
+    }
+
+    /// `startSeconds`, or its default.
+    pub fn start_limit(&self) -> i64 {
+        self.start_seconds.unwrap_or(600)
+    }
+}
+
+/// What a run gets of its node, and cannot exceed.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
+#[serde(rename_all = "camelCase")]
+pub struct Size {
+    /// Name of the size.
+    #[schemars(length(min = 1, max = 63), regex(pattern = patterns::LABEL))]
+    pub name: String,
+    /// Number of cores, such as `8` or `500m`.
+    #[schemars(extend("pattern" = "^[1-9][0-9]{0,5}m?$", "minimum" = 1))]
+    pub cpu: Quantity,
+    /// Memory, such as `32Gi`. It includes `/dev/shm`.
+    #[schemars(regex(pattern = patterns::BYTES))]
+    pub memory: String,
+    /// Space on the node's disk for the working folder, other written files and the log, such as `50Gi`. Unlimited if absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(regex(pattern = patterns::BYTES))]
+    pub disk: Option<String>,
+}
+
+/// A command, and all that it runs with.
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct Run {
+    /// Image of the container. The hat must allow it.
+    #[schemars(length(max = 256), regex(pattern = r"^[A-Za-z0-9][-A-Za-z0-9._:/@]*$"))]
+    pub image: String,
+
+    /// Name of one of the hat's sizes.
+    #[schemars(length(min = 1, max = 63), regex(pattern = patterns::LABEL))]
+    pub size: String,
+
+    /// The program and its arguments, in place of the image's entry point. Nothing in them is expanded.
+    #[schemars(length(min = 1, max = 128), inner(length(max = 4096)))]
+    pub command: Vec<String>,
+
+    /// Environment variables. Everybody who may read the binding can read them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 32))]
+    #[x_kube(merge_strategy = ListMerge::Map(vec!["name".to_owned()]))]
+    pub env: Vec<Variable>,
+
+    /// The archive that the wearer sends into the working folder. The command starts only with exactly this one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub files: Option<Files>,
+
+    /// A folder below the working folder that the wearer may fetch.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 256))]
+    #[x_kube(validation = Rule::new("!self.startsWith('/') && !('/' + self + '/').contains('/../')")
+        .message("the output is a path below the working folder"))]
+    pub output: Option<String>,
+
+    /// Ports that the wearer forwards. With an entry here or with `output`, it can reach every port of the pod.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 8), inner(range(min = 1, max = 65_535)))]
+    pub ports: Vec<i32>,
+
+    /// Whether the command has a terminal, at which the wearer types.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub terminal: bool,
+}
+
+/// An environment variable.
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct Variable {
+    /// Name of the variable. `NVIDIA_VISIBLE_DEVICES` and names that begin with `HATRACK_` belong to the hat.
+    #[schemars(length(max = 128), regex(pattern = "^[A-Za-z_][A-Za-z0-9_]*$"))]
+    #[x_kube(validation = Rule::new("!self.startsWith('HATRACK_') && self != 'NVIDIA_VISIBLE_DEVICES'")
+        .message("the hat sets NVIDIA_VISIBLE_DEVICES and the variables that begin with HATRACK_"))]
+    pub name: String,
+    /// Value of the variable.
+    #[schemars(length(max = 1024))]
+    pub value: String,
+}
+
+/// A tar archive.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct Files {
+    /// SHA-256 of the archive, in hexadecimal digits.
+    #[schemars(length(max = 64), regex(pattern = "^[0-9a-f]{64}$"))]
+    pub sha256: String,
+    /// Size of the archive.
+    #[schemars(range(min = 1, max = MAX_FILES))]
+    pub bytes: i64,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_entry_allows_its_image_or_those_below_it() {
+        let limits = |entries: &[&str]| RunLimits {
+            images: entries.iter().map(|entry| (*entry).to_owned()).collect(),
+            ..RunLimits::default()
+        };
+        let some = limits(&["example.org/ml/*", "python:*", "example.org/torch:2"]);
+        for image in ["example.org/ml/a:1", "example.org/ml/a/b@sha256:0", "python:3.13", "example.org/torch:2"] {
+            assert!(some.allows(image), "{image}");
+        }
+        for image in
+            ["example.org/ml/", "example.org/mlx", "example.org/ml/../a", "python:5000/a", "example.org/torch:22"]
+        {
+            assert!(!some.allows(image), "{image}");
+        }
+        assert_eq!(some.default_image(), Some("example.org/torch:2"));
+        assert!(limits(&["*"]).allows("a/b:c") && limits(&["*"]).default_image().is_none());
+    }
+
+    #[test]
+    fn only_the_name_of_a_run_has_a_binding() {
+        assert_eq!(binding_of(&name_of("0a-1b")), Some("0a-1b"));
+        assert_eq!(["0a-1b", "run-", "run-../a"].map(binding_of), [None; 3]);
+    }
+}

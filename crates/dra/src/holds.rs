@@ -1,0 +1,55 @@
+//! A hold is a file with the UID of a binding for its name. While it exists, the agent does not report the hat as stopped, so nobody gets its
+//! devices. It is no lock, because a container outlasts this process.
+
+use std::os::unix::fs::PermissionsExt;
+use std::path::PathBuf;
+use std::{fs, io};
+
+use hatrack_api::cluster_node::is_label;
+use hatrack_service::file::{self, MAX_SIZE};
+use serde::{Deserialize, Serialize};
+
+use crate::hat_file::if_present;
+
+#[derive(Default, Serialize, Deserialize)]
+pub struct Hold {
+    /// The agent's file for the binding.
+    pub file: PathBuf,
+    /// Names of the devices.
+    pub devices: Vec<String>,
+}
+
+pub struct Holds {
+    folder: PathBuf,
+}
+
+impl Holds {
+    pub fn open(folder: PathBuf) -> io::Result<Self> {
+        fs::create_dir_all(&folder)?;
+        // The agent is another user.
+        fs::set_permissions(&folder, fs::Permissions::from_mode(0o755))?;
+        Ok(Self { folder })
+    }
+
+    pub fn take(&self, binding: &str, hold: &Hold) -> io::Result<()> {
+        let fresh = self.folder.join(".new");
+        fs::write(&fresh, serde_json::to_vec(hold)?)?;
+        fs::rename(fresh, self.folder.join(binding))
+    }
+
+    pub fn give_up(&self, binding: &str) -> io::Result<()> {
+        if_present(fs::remove_file(self.folder.join(binding))).map(drop)
+    }
+
+    /// All holds with their bindings. One that cannot be read names no file, so its run is stopped.
+    pub fn all(&self) -> io::Result<Vec<(String, Hold)>> {
+        let mut holds = Vec::new();
+        for entry in fs::read_dir(&self.folder)? {
+            let entry = entry?;
+            let Some(binding) = entry.file_name().into_string().ok().filter(|name| is_label(name)) else { continue };
+            let hold = file::read(&entry.path(), MAX_SIZE).ok().and_then(|text| serde_json::from_slice(&text).ok());
+            holds.push((binding, hold.unwrap_or_default()));
+        }
+        Ok(holds)
+    }
+}

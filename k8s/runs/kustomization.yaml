@@ -1,0 +1,11 @@
+# The optional component for `hatrack run`, applied after ../kustomization.yaml. Its controller writes a Job for each Active binding with
+# spec.run.
+apiVersion: kustomize.config.k8s.io/v1beta1
+kind: Kustomization
+sortOptions:
+  order: fifo
+resources:
+  - namespace.yaml
+  - fence.yaml
+  - rbac.yaml
+  - deployment.yaml

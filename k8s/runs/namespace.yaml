@@ -1,0 +1,36 @@
+# Has the Jobs of runs and the volumes of hats. No hat grants anything here.
+apiVersion: v1
+kind: Namespace
+metadata:
+  name: society-runs
+  labels:
+    pod-security.kubernetes.io/enforce: baseline
+---
+# A command reaches DNS and public addresses, and nothing reaches it. Further policies in this namespace allow more.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: hatrack-runs
+  namespace: society-runs
+  annotations:
+    argocd.argoproj.io/sync-wave: "1"
+spec:
+  podSelector:
+    matchExpressions:
+      - key: society.zeta.io/run
+        operator: Exists
+  policyTypes: [Ingress, Egress]
+  egress:
+    - to:
+        - namespaceSelector:
+            matchLabels:
+              kubernetes.io/metadata.name: kube-system
+      ports:
+        - {protocol: UDP, port: 53}
+        - {protocol: TCP, port: 53}
+    - to:
+        - ipBlock:
+            cidr: 0.0.0.0/0
+            except: [10.0.0.0/8, 100.64.0.0/10, 169.254.0.0/16, 172.16.0.0/12, 192.168.0.0/16]
+        - ipBlock:
+            cidr: 2000::/3

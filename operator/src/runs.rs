@@ -1,0 +1,130 @@
+//! The controller of runs. It runs as a service account of its own (`k8s/runs`), because the operator creates no pods.
+//!
+//! | module | job |
+//! |---|---|
+//! | [`begin`] | creates the Job of an Active binding, suspended |
+//! | [`tend`] | takes a Job from there to its deletion |
+//! | [`objects`] | the Job, the claim and the wearer's role |
+//! | [`state`] | why a run waits, and why it has ended |
+//! | [`requests`] | reads and writes the API server |
+//!
+//! Watches only say when to reconcile. Each step reads its objects from the API server and writes what they lack, so the process can end
+//! between any two writes. A run starts at most once, because a finalizer keeps its Job for as long as its binding exists.
+
+mod begin;
+mod objects;
+mod requests;
+mod state;
+mod tend;
+
+use std::process::ExitCode;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context;
+use futures::StreamExt;
+use hatrack_api::{HatBinding, run};
+use hatrack_client::Decoded;
+use hatrack_service::log::{FailureLog, chain};
+use k8s_openapi::api::batch::v1::Job;
+use k8s_openapi::api::core::v1::Pod;
+use kube::core::PartialObjectMeta;
+use kube::runtime::controller::{self, Action, Controller};
+use kube::runtime::reflector::ObjectRef;
+use kube::runtime::watcher;
+use kube::{Api, ResourceExt};
+
+use self::requests::Requests;
+use crate::api_error::{ApiError, Reason};
+use crate::arguments::Runs;
+use crate::client::client;
+use crate::config;
+use crate::metrics::Metrics;
+use crate::operator::Signals;
+
+/// Time until an object is reconciled again after an error.
+const RETRY: Duration = Duration::from_secs(3);
+
+/// Number of objects of a kind that are reconciled at the same time.
+const CONCURRENCY: u16 = 8;
+
+/// Runs until SIGTERM or SIGINT.
+pub fn run(options: Runs) -> anyhow::Result<ExitCode> {
+    options.log.init();
+    hatrack_client::install_tls()?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.context("failed to start the event loop")?.block_on(async {
+        let mut signals = Signals::new().context("failed to listen for signals")?;
+        tokio::select! {
+            () = signals.stop() => Ok(ExitCode::SUCCESS),
+            () = Box::pin(reconcile(options)) => anyhow::bail!("the watches have ended"),
+        }
+    })
+}
+
+async fn reconcile(options: Runs) {
+    type Metadata<K> = Api<Decoded<PartialObjectMeta<K>>>;
+    let api = config::Api { kubeconfig: options.kubeconfig, ..config::Api::default() };
+    let client = client(&api, Metrics::new().requests.clone());
+    let requests = Arc::new(Requests { client: client.clone(), timeout: api.request_timeout.get() });
+    let all = watcher::Config::default().timeout(api.watch_seconds());
+    let ours = all.clone().labels(run::LABEL);
+    let limits = controller::Config::default().concurrency(CONCURRENCY);
+    let job_of = |binding: &str| ObjectRef::new(&run::name_of(binding)).within(run::NAMESPACE);
+    let helper_image = options.helper_image;
+
+    let bindings =
+        Controller::new(Api::<Decoded<HatBinding>>::all(client.clone()), all.clone()).with_config(limits.clone()).run(
+            move |binding, requests: Arc<Requests>| {
+                let image = helper_image.clone();
+                async move { begin::reconcile(&requests, &binding, &image).await.map(|()| Action::await_change()) }
+            },
+            |binding, error, _| retry(&*binding, error),
+            Arc::clone(&requests),
+        );
+
+    let jobs = Controller::new(Metadata::<Job>::namespaced(client.clone(), run::NAMESPACE), ours.clone())
+        .with_config(limits)
+        .watches(Metadata::<Pod>::namespaced(client.clone(), run::NAMESPACE), ours, move |pod| {
+            pod.labels().get(run::LABEL).map(|binding| job_of(binding))
+        })
+        .watches(Metadata::<HatBinding>::all(client), all, move |binding| binding.uid().map(|uid| job_of(&uid)))
+        .run(
+            async |job, requests: Arc<Requests>| tend::reconcile(&requests, &job.name_any()).await.map(Action::requeue),
+            |job, error, _| retry(&*job, error),
+            requests,
+        );
+
+    tracing::info!("reconciling runs");
+    let mut errors =
+        futures::stream::select(bindings.map(Result::err).boxed_local(), jobs.map(Result::err).boxed_local());
+    let mut failures = FailureLog::default();
+    while let Some(error) = errors.next().await {
+        if let Some(controller::Error::QueueError(error)) = error {
+            let error = ApiError::from(error);
+            failures.log("failed to watch the cluster", &error, hint(&error));
+        }
+    }
+}
+
+/// The operator's hints are about its own credentials and manifests.
+fn hint(error: &ApiError) -> Option<&'static str> {
+    match error.reason() {
+        Reason::Forbidden | Reason::NotFound => {
+            Some("run `hatrack manifests crds runs | kubectl apply -f -` with this version")
+        }
+        Reason::Credentials | Reason::Unauthorized => Some(
+            "run it in its pod, or set --kubeconfig to a kubeconfig of the service account society-system/hatrack-runs",
+        ),
+        _ => error.hint(),
+    }
+}
+
+fn retry(object: &impl ResourceExt, error: &ApiError) -> Action {
+    // Kubernetes writes the status of a Job at the same time, and that change brings the next attempt.
+    if !matches!(error.reason(), Reason::Conflict | Reason::AlreadyExists) {
+        let (namespace, name) = (object.namespace(), object.name_any());
+        tracing::warn!(namespace, name, error = chain(error), hint = hint(error), "failed to reconcile a run");
+    }
+    Action::requeue(RETRY)
+}

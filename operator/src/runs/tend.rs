@@ -1,0 +1,249 @@
+//! Takes a Job from its creation to its deletion.
+//!
+//! ```text
+//!   claim ─> resume ─> role for the pod ─> … ─> cause ─> stop the pod ─> delete the binding ─> drop the finalizer ─> a day ─> delete
+//! ```
+
+use std::time::Duration;
+
+use hatrack_api::hat_binding::Phase;
+use hatrack_api::run::{self, annotation};
+use hatrack_api::{HatBinding, HatPolicy, HatSwap, SYSTEM_NAMESPACE, hat_policy};
+use hatrack_client::Decoded;
+use hatrack_hats::action::record_name;
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::api::batch::v1::Job;
+use k8s_openapi::api::core::v1::{Event, Pod};
+use k8s_openapi::api::rbac::v1::{Role, RoleBinding};
+use k8s_openapi::api::resource::v1::ResourceClaim;
+use kube::ResourceExt;
+use kube::api::ListParams;
+use serde_json::{Value, json};
+
+use super::objects::{self, FINALIZER, Origin};
+use super::requests::Requests;
+use super::state;
+use crate::api_error::ApiError;
+
+/// Annotation of a Job with the time at which its cause was written.
+const ENDED_AT: &str = "society.zeta.io/ended-at";
+
+/// How long the Job of an ended run is kept, with the log of its pod.
+const KEPT: SignedDuration = SignedDuration::from_hours(24);
+
+/// How long the hat stays on after the command, if the wearer does not take it off when it has fetched the results.
+const FETCH: SignedDuration = SignedDuration::from_hours(1);
+
+/// Time between two looks at a run that has not started. Events are not watched.
+const WHILE_STARTING: Duration = Duration::from_secs(2);
+
+/// The longest time between two looks at any Job.
+const RESYNC: Duration = Duration::from_mins(10);
+
+/// Most characters of a message for the wearer.
+const MAX_MESSAGE: usize = 1024;
+
+struct Run<'a> {
+    requests: &'a Requests,
+    job: Job,
+    origin: Origin,
+    binding: Option<HatBinding>,
+    pod: Option<Pod>,
+    now: Timestamp,
+}
+
+/// Returns the time until the next look.
+pub async fn reconcile(requests: &Requests, name: &str) -> Result<Duration, ApiError> {
+    let Some(job) = requests.get::<Job>(name).await? else { return Ok(RESYNC) };
+    let Some(origin) = Origin::of(&job) else { return Ok(RESYNC) };
+    let own = ListParams::default().labels(&format!("{}={}", run::LABEL, origin.uid));
+    // The pod first: if the end of the hat has stopped it, the binding then shows that end.
+    let pod = requests.list::<Pod>(&own).await?.pop();
+    let binding = requests.binding(&origin.namespace, &origin.name, &origin.uid).await?;
+    let binding = binding.map(Decoded::or_rest).transpose().map_err(ApiError::Unreadable)?;
+    Run { requests, job, origin, binding, pod, now: Timestamp::now() }.tend().await
+}
+
+impl Run<'_> {
+    async fn tend(mut self) -> Result<Duration, ApiError> {
+        let lost = self.loss_of_hat().await?;
+        if self.note(annotation::CAUSE).is_none() {
+            let Some(cause) = lost.clone().or_else(|| self.own_end()) else { return self.go_on().await };
+            let ended = json!({annotation::CAUSE: short(&cause), ENDED_AT: self.now});
+            self.annotate(ended).await?;
+            tracing::info!(namespace = self.origin.namespace, name = self.origin.name, cause, "a run has ended");
+        }
+        let ended_at = self.note(ENDED_AT).and_then(|time| time.parse().ok()).unwrap_or(self.now);
+        let after = |time| ended_at.checked_add(time).unwrap_or(ended_at);
+        let is_fetched =
+            lost.is_none() && self.now < after(FETCH) && self.pod.as_ref().is_some_and(state::serves_results);
+        if !is_fetched {
+            self.stop().await?;
+        }
+        self.give_access().await?;
+        if is_fetched {
+            return Ok(self.until(after(FETCH).min(self.origin.expires_at)));
+        }
+        if let Some(binding) = &self.binding {
+            if binding.metadata.deletion_timestamp.is_none() && binding.spec.run.is_some() {
+                self.requests.delete(binding).await?;
+            }
+        } else if self.job.finalizers().iter().any(|name| name == FINALIZER) {
+            let others: Vec<&String> = self.job.finalizers().iter().filter(|name| *name != FINALIZER).collect();
+            self.requests.patch(&self.job, json!({"metadata": {"finalizers": others}})).await?;
+        } else if after(KEPT) <= self.now {
+            self.requests.delete(&self.job).await?;
+        }
+        Ok(if after(KEPT) <= self.now { RESYNC } else { self.until(after(KEPT)) })
+    }
+
+    fn note(&self, name: &str) -> Option<&str> {
+        self.job.annotations().get(name).map(String::as_str)
+    }
+
+    async fn annotate(&mut self, notes: Value) -> Result<(), ApiError> {
+        self.job = self.requests.patch(&self.job, json!({"metadata": {"annotations": notes}})).await?;
+        Ok(())
+    }
+
+    fn until(&self, time: Timestamp) -> Duration {
+        Duration::try_from(time.duration_since(self.now)).unwrap_or_default().min(RESYNC)
+    }
+
+    fn is_suspended(&self) -> bool {
+        self.job.spec.as_ref().is_some_and(|spec| spec.suspend == Some(true))
+    }
+
+    /// Why the hat no longer carries the run. The records also show what was over before this look, such as a move to another node.
+    async fn loss_of_hat(&self) -> Result<Option<String>, ApiError> {
+        for number in self.origin.transitions + 1.. {
+            let name = record_name(&self.origin.uid, number);
+            let record = self.requests.get_in::<HatSwap>(SYSTEM_NAMESPACE, &name).await?;
+            let Some(Ok(record)) = record.map(Decoded::or_rest) else { break };
+            if record.spec.outcome.as_ref().is_none_or(|outcome| outcome.phase != Phase::Active) {
+                return Ok(Some(state::recorded(&record.spec)));
+            }
+        }
+        let is_worn = self.binding.as_ref().is_some_and(|binding| {
+            let is_active = binding.status.as_ref().is_some_and(|status| status.phase == Phase::Active);
+            is_active && binding.spec.run.is_some() && binding.metadata.deletion_timestamp.is_none()
+        });
+        let cause = if self.origin.expires_at <= self.now {
+            Some(state::TERM_ENDED)
+        } else if self.job.metadata.deletion_timestamp.is_some() {
+            Some("its Job was deleted")
+        } else {
+            (!is_worn).then_some(state::TAKEN_OFF)
+        };
+        Ok(cause.map(str::to_owned))
+    }
+
+    fn own_end(&self) -> Option<String> {
+        let had_pod = self.note(annotation::POD).is_some();
+        state::ended(&self.job, self.pod.as_ref(), had_pod, self.binding.as_ref()).or_else(|| {
+            let age = self.now.as_second() - self.job.creation_timestamp()?.0.as_second();
+            let limit = self.origin.start_seconds;
+            let why = self.note(annotation::WAITS).map(|why| format!(": {why}")).unwrap_or_default();
+            (age > limit && !self.pod.as_ref().is_some_and(state::has_started))
+                .then(|| format!("the command has not started within {limit} s{why}"))
+        })
+    }
+
+    async fn go_on(mut self) -> Result<Duration, ApiError> {
+        let mut refusal = None;
+        if self.is_suspended() && self.pod.is_none() {
+            match self.resume().await {
+                Err(error) if error.is_permanent() => refusal = Some(error.to_string()),
+                resumed => resumed?,
+            }
+        }
+        self.give_access().await?;
+        if let Some(pod) = self.pod.as_ref().filter(|pod| state::has_started(pod)) {
+            // The kubelet counts from the start of the pod, and also without the API server.
+            let start =
+                pod.status.as_ref().and_then(|status| status.start_time.as_ref()).map_or(self.now, |time| time.0);
+            self.lower_deadline(pod, self.origin.expires_at.as_second() - start.as_second()).await?;
+            return Ok(self.until(self.origin.expires_at));
+        }
+        let waits = match refusal.or_else(|| self.pod.as_ref().and_then(state::waits)) {
+            None => self.last_event().await?,
+            known => known,
+        };
+        if let Some(waits) = waits.map(|why| short(&why)).filter(|why| self.note(annotation::WAITS) != Some(why)) {
+            self.annotate(json!({annotation::WAITS: waits})).await?;
+        }
+        Ok(WHILE_STARTING)
+    }
+
+    /// The claim comes first, because kube-scheduler would put off a pod without it.
+    async fn resume(&mut self) -> Result<(), ApiError> {
+        if let Some(node) = &self.origin.node {
+            let claim: ResourceClaim = self.requests.ensure(&self.job.name_any(), objects::claim(&self.job)).await?;
+            if claim.status.as_ref().is_none_or(|status| status.allocation.is_none()) {
+                self.requests.set_status(&claim, objects::allocation(node)).await?;
+            }
+        }
+        self.job = self.requests.patch(&self.job, json!({"spec": {"suspend": false}})).await?;
+        Ok(())
+    }
+
+    /// Lets the wearer read the Job, and reach its pod once that exists.
+    async fn give_access(&mut self) -> Result<(), ApiError> {
+        if self.note(annotation::POD).is_some() || self.job.metadata.deletion_timestamp.is_some() {
+            return Ok(());
+        }
+        let (name, pod) = (self.job.name_any(), self.pod.as_ref().map(ResourceExt::name_any));
+        let wanted = objects::role(&self.job, &self.origin, pod.as_deref());
+        let role: Role = self.requests.ensure(&name, wanted.clone()).await?;
+        if pod.is_some() && json!(role.rules) != wanted["rules"] {
+            self.requests.patch(&role, json!({"rules": wanted["rules"]})).await?;
+        }
+        if self.requests.get::<RoleBinding>(&name).await?.is_none() {
+            let policy = self.requests.whole::<HatPolicy>(hat_policy::NAME).await?;
+            self.requests
+                .create::<RoleBinding>(objects::role_binding(&self.job, &self.origin, policy.as_ref()))
+                .await?;
+        }
+        match pod {
+            Some(pod) => self.annotate(json!({annotation::POD: pod})).await,
+            None => Ok(()),
+        }
+    }
+
+    /// The newest warning about the pod or the Job, or that an image is being pulled.
+    async fn last_event(&self) -> Result<Option<String>, ApiError> {
+        let uid = self.pod.as_ref().map_or_else(|| self.job.uid(), ResourceExt::uid).unwrap_or_default();
+        let about = ListParams::default().fields(&format!("involvedObject.uid={uid}"));
+        let events = self.requests.list::<Event>(&about).await?.into_iter();
+        let telling = events
+            .filter(|event| event.type_.as_deref() == Some("Warning") || event.reason.as_deref() == Some("Pulling"));
+        Ok(telling.max_by_key(|event| event.last_timestamp.as_ref().map(|time| time.0)).and_then(|event| event.message))
+    }
+
+    /// A deadline keeps the log. It counts only for a pod that a kubelet has taken; the Job deletes any other when it is suspended.
+    async fn stop(&mut self) -> Result<(), ApiError> {
+        match &self.pod {
+            Some(pod) if state::is_over(pod) || pod.metadata.deletion_timestamp.is_some() => Ok(()),
+            Some(pod) if pod.status.as_ref().is_some_and(|status| status.start_time.is_some()) => {
+                self.lower_deadline(pod, 1).await
+            }
+            _ if self.is_suspended() || (self.pod.is_none() && self.note(annotation::POD).is_some()) => Ok(()),
+            _ => {
+                self.job = self.requests.patch(&self.job, json!({"spec": {"suspend": true}})).await?;
+                Ok(())
+            }
+        }
+    }
+
+    async fn lower_deadline(&self, pod: &Pod, seconds: i64) -> Result<(), ApiError> {
+        let (seconds, current) = (seconds.max(1), pod.spec.as_ref().and_then(|spec| spec.active_deadline_seconds));
+        if current.is_none_or(|current| seconds < current) {
+            self.requests.patch(pod, json!({"spec": {"activeDeadlineSeconds": seconds}})).await?;
+        }
+        Ok(())
+    }
+}
+
+fn short(message: &str) -> String {
+    message.chars().take(MAX_MESSAGE).collect()
+}
