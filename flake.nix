@@ -50,6 +50,7 @@
           hatrack
           hatrack-agent
           hatrack-backup
+          hatrack-dra
           hatrack-fleet
           hatrack-image
           hatrack-init

@@ -78,6 +78,7 @@ rec {
         host.config.hatrack.host
         // {
           inherit (host.config.hatrack.cluster) founder network;
+          enablesRuns = host.config.hatrack.society.runs.enable;
           runsAgents = with host.config.hatrack.society.agents; enable && workloads;
           stores = with host.config.hatrack; k3s.enable && longhorn.enable && longhorn.storage;
           serves = with host.config.hatrack.k3s; enable && role == "server";

@@ -31,6 +31,7 @@ let
     phone-orchestrator = ./classes/phone-orchestrator.nix;
     pi-ai-hat = ./classes/pi-ai-hat.nix;
     report = ./host/report.nix;
+    runs = ./kubernetes/runs.nix;
     secrets = ./host/secrets.nix;
     society = ./kubernetes/society.nix;
     static-address = ./host/static-address.nix;

@@ -5,6 +5,11 @@ final: _prev: {
     description = "Discovers the hardware of a machine and registers it in the cluster";
   };
 
+  hatrack-dra = final.callPackage ./workspace.nix {
+    crate = "hatrack-dra";
+    description = "Kubelet plugin that gives the container of a run the devices of its hat";
+  };
+
   hatrack-keeper = final.callPackage ./workspace.nix {
     crate = "hatrack-keeper";
     description = "Repairs machines from outside Kubernetes, by signed orders";

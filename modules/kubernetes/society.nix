@@ -55,6 +55,15 @@ in
 
     agents.enable = lib.mkEnableOption "the component for AI agents: its resource types, policies and roles, the workload controller, and the images";
 
+    runs.enable = lib.mkEnableOption "runs" // {
+      description = ''
+        Whether the cluster has the component for `hatrack run`. Set it on a control plane, and update all hosts: the control planes
+        apply the controller, and each member of Kubernetes imports the images and runs the kubelet plugin `hatrack-dra`. Where hats get
+        NVIDIA's GPUs, their CDI names become UUIDs in place of indexes. Without {option}`hatrack.society.enable`, as with Argo CD, apply
+        `k8s/runs` yourself.
+      '';
+    };
+
     policy = lib.mkOption {
       type = lib.types.path;
       default = ../../k8s/hats/policy.yaml;

@@ -18,18 +18,8 @@ let
       name = "hatrack-image-${builtins.unsafeDiscardStringContext (baseNameOf image.outPath)}";
     };
 
-  apply = pkgs.writeShellApplication {
-    name = "hatrack-workloads";
-    runtimeInputs = [
-      pkgs.coreutils
-      pkgs.cri-tools
-      pkgs.gnutar
-      pkgs.gzip
-      pkgs.jq
-      pkgs.kubectl
-    ];
-    text = builtins.readFile ./workloads.sh;
-  };
+  controller = import ../../lib/controller.nix { inherit config lib pkgs; };
+  hasRuns = import ../../lib/has-runs.nix { inherit lib; } config;
 in
 {
   _class = "nixos";
@@ -48,8 +38,9 @@ in
       type = lib.types.bool;
       default =
         cfg.enable && cfg.workloads
-        || lib.any (host: host.runsAgents or false) (lib.attrValues cluster.hosts);
-      defaultText = lib.literalMD "whether a host of the cluster has `agents.enable` and `agents.workloads`";
+        || lib.any (host: host.runsAgents or false) (lib.attrValues cluster.hosts)
+        || hasRuns;
+      defaultText = lib.literalMD "whether a host of the cluster has `agents.enable` and `agents.workloads`, or `runs.enable`";
       description = "Whether k3s on this machine imports the images of hatrack.";
     };
   };
@@ -76,35 +67,9 @@ in
           }
         ];
 
-        # Not a manifest of k3s, which would replace the controller of a cluster that has its own.
-        systemd.services.hatrack-workloads = {
+        systemd.services.hatrack-workloads = controller {
           description = "Deployment of the workload controller of hatrack";
-          wantedBy = [ "multi-user.target" ];
-          after = [ "k3s.service" ];
-          environment = {
-            KUBECONFIG = "/etc/rancher/k3s/k3s.yaml";
-            MANIFESTS = "${../../k8s/agents/workloads}";
-            IMAGE = pkgs.hatrack-operator-image;
-            NODE = config.hatrack.host.name;
-          };
-          unitConfig.StartLimitIntervalSec = 0;
-          serviceConfig = import ../../lib/hardening.nix // {
-            # A oneshot would hold up the boot and the switch until the image is imported.
-            Type = "exec";
-            # A switch restarts an active unit if the image has changed.
-            RemainAfterExit = true;
-            ExecStart = lib.getExe apply;
-            # At the first boot, the namespace does not exist yet.
-            Restart = "on-failure";
-            RestartSec = 10;
-            PrivateDevices = true;
-            RestrictAddressFamilies = [
-              "AF_INET"
-              "AF_INET6"
-              "AF_UNIX"
-            ];
-            UMask = "0077";
-          };
+          environment.MANIFESTS = "${../../k8s/agents/workloads}";
         };
       })
     ]

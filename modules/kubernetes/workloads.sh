@@ -1,14 +1,16 @@
 #!/usr/bin/env bash
-# Runs the workload controller on the control planes, from the image of this system. It leaves a controller that somebody else applied.
+# Runs a controller on the control planes, from the image of this system. It leaves a controller that somebody else applied.
 #
 #   KUBECONFIG   kubeconfig of the administrator
-#   MANIFESTS    k8s/agents/workloads
+#   MANIFESTS    folder of the controller: k8s/agents/workloads or k8s/runs
+#   DEPLOYMENT   name of its Deployment [default: hatrack-workloads]
 #   IMAGE        archive of the controller's image, which k3s imports
 #   NODE         name of this node
 #   PATIENCE     seconds to wait for the import [default: 300]
 set -euo pipefail
 
-readonly deployment=(deployment hatrack-workloads --namespace society-system)
+readonly name=${DEPLOYMENT:-hatrack-workloads}
+readonly deployment=(deployment "$name" --namespace society-system)
 readonly label=app.kubernetes.io/managed-by owner=hatrack-nixos
 
 is_foreign() {
@@ -40,9 +42,13 @@ wait_for_image() {
 }
 
 if is_foreign; then
-  echo "the Deployment hatrack-workloads is your own, and stays as it is; to replace it, delete it and restart this service" >&2
+  echo "the Deployment $name is your own, and stays as it is; to replace it, delete it and restart this service" >&2
   exit 0
 fi
+# The controller gets its rights only after the fence that limits them.
+for file in "$MANIFESTS"/{namespace,fence}.yaml; do
+  [ ! -e "$file" ] || apply "$file"
+done
 apply "$MANIFESTS/rbac.yaml"
 manifest=$(kubectl create --dry-run=client --output json --filename "$MANIFESTS/deployment.yaml" | on_control_planes)
 apply - <<<"$manifest"

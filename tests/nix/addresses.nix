@@ -58,6 +58,16 @@ let
     society.agents.enable = true;
     argocd.enable = true;
   };
+  runs = cluster { society.runs.enable = true; };
+  # The parts of runs that a host has.
+  partsOf =
+    config:
+    lib.filter (name: config.systemd.services ? ${name}) [
+      "hatrack-dra"
+      "hatrack-runs"
+    ]
+    ++ lib.optional (config.hatrack.agent.settings.runs or false) "runs = true"
+    ++ imported config;
   links = agents.worker.systemd.tmpfiles.settings."10-k3s";
 
   promises = {
@@ -104,6 +114,23 @@ let
         }).server.assertions;
     "with Argo CD, the nodes only import the images" =
       imported argocd.worker == both && !applies argocd.server;
+
+    "runs are off by default" = partsOf plain.server ++ partsOf plain.worker == [ ];
+    "the option of runs on a control plane reaches each member of Kubernetes, and no other host" =
+      partsOf runs.server == [
+        "hatrack-dra"
+        "hatrack-runs"
+        "runs = true"
+      ]
+      ++ both
+      &&
+        partsOf runs.worker == [
+          "hatrack-dra"
+          "runs = true"
+        ]
+        ++ both
+      && partsOf runs.phones == [ ];
+    "runs bring no workload controller" = !applies runs.server;
   };
 in
 map (promise: "not true: ${promise}") (lib.attrNames (lib.filterAttrs (_: holds: !holds) promises))

@@ -84,6 +84,7 @@ hosts
     hatrack
     hatrack-agent
     hatrack-backup
+    hatrack-dra
     hatrack-fleet
     hatrack-init
     hatrack-install

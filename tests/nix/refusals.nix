@@ -316,6 +316,25 @@ let
       services.openssh.settings.AllowUsers = [ "root" ];
       __words = "keeps the tunnel closed: add hatrack-gate";
     };
+    "runs without the images".worker = {
+      hatrack.society.agents.images = false;
+      hatrack.society.runs.enable = true;
+      __words = "the pods of runs need these images";
+    };
+    "runs on an old Kubernetes".worker = {
+      hatrack.society.runs.enable = true;
+      services.k3s.package = {
+        type = "derivation";
+        outPath = "${builtins.storeDir}/k3s";
+        version = "1.34.1+k3s1";
+      };
+      __words = "runs need Kubernetes 1.34.2 or later";
+    };
+    "runs whose holds the agent does not see".worker = {
+      hatrack.agent.settings.wear.holds = "/run/holds";
+      hatrack.society.runs.enable = true;
+      __words = "hatrack.agent.settings.wear.holds of subject is not /run/hatrack/holds";
+    };
     "more phones than the USB controllers can take".phone-orchestrator = {
       hatrack.agent.expects.phones = 31;
       __words = "is 31, but its USB controllers take at most 30 phones (1 × 30)";

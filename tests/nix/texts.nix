@@ -349,8 +349,32 @@ let
       "Match " + lib.last (lib.splitString "\nMatch " withTunnel.config.services.openssh.extraConfig);
   };
 
+  withRuns =
+    host: (host.extendModules { modules = [ { hatrack.society.runs.enable = true; } ]; }).config;
+  runner = withRuns self.nixosConfigurations.gpu-1;
+  runs = {
+    "runs/agent.json" = json runner.hatrack.agent.settings;
+    "runs/hatrack-dra.service" = runner.systemd.units."hatrack-dra.service".text;
+    "runs/hatrack-runs.service" = (withRuns alone).systemd.units."hatrack-runs.service".text;
+    "runs/nvidia.json" = json {
+      inherit (runner.hardware.nvidia-container-toolkit) device-name-strategy;
+      inherit (runner.systemd.services.nvidia-container-toolkit-cdi-generator.serviceConfig)
+        RuntimeDirectory
+        RuntimeDirectoryPreserve
+        ;
+    };
+  };
+
   nodes = lib.mapAttrs' (name: text: lib.nameValuePair "nodes/${name}.yaml" text) (
     self.lib.clusterNodes self.nixosConfigurations
   );
 in
-texts // machines // layouts // society // fleet // tunnel // nodes // import ./repair.nix self
+texts
+// machines
+// layouts
+// society
+// fleet
+// tunnel
+// runs
+// nodes
+// import ./repair.nix self
