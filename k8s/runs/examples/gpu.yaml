@@ -1,0 +1,31 @@
+# A hat for training on up to two GPUs of one machine. Name your own images, then:
+#
+#   hatrack person add NAME --wear trainer
+#   hatrack run trainer --devices gpu=1 --output results -- python train.py
+apiVersion: society.zeta.io/v1alpha1
+kind: Hat
+metadata:
+  name: trainer
+spec:
+  description: Runs a training on up to two GPUs.
+  requirements:
+    devices:
+      - name: gpu
+        class: gpu
+        count: 2
+        selectors:
+          - has(device.attributes.vendor) && device.attributes.vendor == 'nvidia'
+  termSeconds: 28800
+  throttles:
+    warmupSeconds: 0
+    cooldownSeconds: 0
+  run:
+    images:
+      - registry.example.org/ml/torch:2
+      - registry.example.org/ml/*
+    sizes:
+      - {name: small, cpu: 8, memory: 32Gi, disk: 50Gi}
+      - {name: large, cpu: 16, memory: 64Gi, disk: 200Gi}
+    # For data sets and checkpoints, create a PersistentVolumeClaim in society-runs and name it here. Each wearer gets its own folder of it as
+    # /data. It needs the access mode ReadWriteMany if runs on several machines use it at once.
+    # volume: training
