@@ -24,13 +24,14 @@ crates: rust
 	@tests/runner/run unit servers
 
 # What hatrack costs, beside its targets. Root is needed for uevents. TOPICS=--help lists what can be measured alone.
-# The agent is built alone, as the flake builds it: the features that other programs select would add to its size.
+# Agent and plugin are built alone, as the flake builds them: the features that other programs select would add to their size.
 bench: rust setup
 	cargo build --profile packaged $(addprefix --package hatrack-,operator fleet keeper bench) --package hatrack
 	cargo build --profile packaged --package hatrack-agent
+	cargo build --profile packaged --package hatrack-dra
 	ulimit -n "$$(ulimit -Hn)" && built="$${CARGO_TARGET_DIR:-target}/packaged" && \
 	HATRACK_AGENT="$$built/hatrack-agent" HATRACK_OPERATOR="$$built/hatrack-operator" HATRACK_FLEET="$$built/hatrack-fleet" \
-	HATRACK_KEEPER="$$built/hatrack-keeper" HATRACK_CLI="$$built/hatrack" "$$built/hatrack-bench" $(TOPICS)
+	HATRACK_KEEPER="$$built/hatrack-keeper" HATRACK_DRA="$$built/hatrack-dra" HATRACK_CLI="$$built/hatrack" "$$built/hatrack-bench" $(TOPICS)
 
 # The pictures of docs/pictures.md.
 pictures: rust

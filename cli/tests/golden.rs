@@ -17,13 +17,14 @@ mod golden {
     mod json_rpc;
     mod machines;
     mod manifests;
-    mod mcp;
+    pub mod mcp;
     mod named_node;
     mod nodes;
     mod person;
     mod phones;
     mod probe;
     mod released;
+    mod runs;
     pub mod samples;
     mod scheduling;
     pub mod society;

@@ -334,6 +334,10 @@ spec:
                         it, and the entry stays until the agent reports `Stopped`.
                       maxLength: 16
                       type: string
+                    run:
+                      description: True if the binding has `spec.run`. Only then a container gets its devices.
+                      nullable: true
+                      type: boolean
                     tunnelKey:
                       description: "`spec.tunnelKey` of the binding, while the hat has `tunnel`."
                       maxLength: 80
@@ -425,6 +429,12 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              runs:
+                description: >-
+                  True if the machine is a node of Kubernetes with the plugin that gives runs
+                  their devices.
+                nullable: true
+                type: boolean
               storage:
                 description: Block devices, sorted by name.
                 items:

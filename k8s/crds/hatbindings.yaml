@@ -161,6 +161,111 @@ spec:
                 format: date-time
                 nullable: true
                 type: string
+              run:
+                description: |-
+                  The command that runs once in a container when the binding is Active. The binding is deleted when it ends. Only the wearer may set it,
+                  and the request waits unless the hat's `run` allows it. Immutable, except that a write which adds a verdict may drop it, which ends the
+                  run.
+                nullable: true
+                properties:
+                  command:
+                    description: >-
+                      The program and its arguments, in place of the image's entry point. Nothing in
+                      them is expanded.
+                    items:
+                      maxLength: 4096
+                      type: string
+                    maxItems: 128
+                    minItems: 1
+                    type: array
+                  env:
+                    description: Environment variables. Everybody who may read the binding can read them.
+                    items:
+                      description: An environment variable.
+                      properties:
+                        name:
+                          description: >-
+                            Name of the variable. `NVIDIA_VISIBLE_DEVICES` and names that begin with
+                            `HATRACK_` belong to the hat.
+                          maxLength: 128
+                          pattern: ^[A-Za-z_][A-Za-z0-9_]*$
+                          type: string
+                          x-kubernetes-validations:
+                          - message: the hat sets NVIDIA_VISIBLE_DEVICES and the variables that begin with HATRACK_
+                            rule: "!self.startsWith('HATRACK_') && self != 'NVIDIA_VISIBLE_DEVICES'"
+                        value:
+                          description: Value of the variable.
+                          maxLength: 1024
+                          type: string
+                      required:
+                      - name
+                      - value
+                      type: object
+                    maxItems: 32
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
+                  files:
+                    description: >-
+                      The archive that the wearer sends into the working folder. The command starts
+                      only with exactly this one.
+                    nullable: true
+                    properties:
+                      bytes:
+                        description: Size of the archive.
+                        format: int64
+                        maximum: 209715200.0
+                        minimum: 1.0
+                        type: integer
+                      sha256:
+                        description: SHA-256 of the archive, in hexadecimal digits.
+                        maxLength: 64
+                        pattern: ^[0-9a-f]{64}$
+                        type: string
+                    required:
+                    - bytes
+                    - sha256
+                    type: object
+                  image:
+                    description: Image of the container. The hat must allow it.
+                    maxLength: 256
+                    pattern: ^[A-Za-z0-9][-A-Za-z0-9._:/@]*$
+                    type: string
+                  output:
+                    description: A folder or file below the working folder that the wearer may fetch.
+                    maxLength: 256
+                    minLength: 1
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: the output is a path below the working folder
+                      rule: "!self.startsWith('/') && !('/' + self + '/').contains('/../')"
+                  ports:
+                    description: >-
+                      Ports that the wearer forwards. With an entry here or with `output`, it can
+                      reach every port of the pod.
+                    items:
+                      format: int32
+                      maximum: 65535.0
+                      minimum: 1.0
+                      type: integer
+                    maxItems: 8
+                    type: array
+                  size:
+                    description: Name of one of the hat's sizes.
+                    maxLength: 63
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                    type: string
+                  terminal:
+                    description: Whether the command has a terminal, at which the wearer types.
+                    type: boolean
+                required:
+                - command
+                - image
+                - size
+                type: object
               tunnelKey:
                 description: |-
                   Public ssh key whose holder may use the wearer's phones from another computer while the binding is Active. The request waits unless the
@@ -261,6 +366,8 @@ spec:
               rule: "has(self.devices) ? (has(oldSelf.devices) && self.devices == oldSelf.devices) : (!has(oldSelf.devices) || (has(self.cosignedBy) ? self.cosignedBy.size() : 0) > (has(oldSelf.cosignedBy) ? oldSelf.cosignedBy.size() : 0) || (has(self.verdicts) ? self.verdicts.size() : 0) > (has(oldSelf.verdicts) ? oldSelf.verdicts.size() : 0))"
             - message: "spec.tunnelKey is immutable: delete the binding and ask anew"
               rule: "has(self.tunnelKey) ? (has(oldSelf.tunnelKey) && self.tunnelKey == oldSelf.tunnelKey) : (!has(oldSelf.tunnelKey) || (has(self.cosignedBy) ? self.cosignedBy.size() : 0) > (has(oldSelf.cosignedBy) ? oldSelf.cosignedBy.size() : 0) || (has(self.verdicts) ? self.verdicts.size() : 0) > (has(oldSelf.verdicts) ? oldSelf.verdicts.size() : 0))"
+            - message: "spec.run is immutable: delete the binding and ask anew; to co-sign it, upgrade hatrack"
+              rule: "has(self.run) ? (has(oldSelf.run) && self.run == oldSelf.run) : (!has(oldSelf.run) || (has(self.verdicts) ? self.verdicts.size() : 0) > (has(oldSelf.verdicts) ? oldSelf.verdicts.size() : 0))"
             - message: spec.heartbeat cannot be added later, and its graceSeconds is immutable
               rule: "!has(self.heartbeat) || (has(oldSelf.heartbeat) && self.heartbeat.graceSeconds == oldSelf.heartbeat.graceSeconds)"
             - message: "spec.cosignedBy is append-only: a co-signature cannot be taken back"

@@ -182,6 +182,83 @@ spec:
                 x-kubernetes-validations:
                 - message: a wearer can have at most 64 devices
                   rule: "!has(self.devices) || self.devices.map(d, has(d.count) ? d.count : 1).sum() <= 64"
+              run:
+                description: >-
+                  What a wearer may run with `hatrack run`. If absent, nothing. A change does not
+                  reach runs that have begun.
+                nullable: true
+                properties:
+                  images:
+                    description: |-
+                      Allowed images. `registry.example.org/ml/*` allows all below a path, `python:*` all tags, and `*` every image. The first entry without
+                      `*` is the default.
+                    items:
+                      maxLength: 256
+                      pattern: ^(\*|[A-Za-z0-9][-A-Za-z0-9._:/@]*([/:]\*)?)$
+                      type: string
+                    maxItems: 32
+                    minItems: 1
+                    type: array
+                  sizes:
+                    description: Allowed sizes. The first is the default.
+                    items:
+                      description: What a run gets of its node, and cannot exceed.
+                      properties:
+                        cpu:
+                          description: Number of cores, such as `8` or `500m`.
+                          minimum: 1.0
+                          pattern: ^[1-9][0-9]{0,5}m?$
+                          x-kubernetes-int-or-string: true
+                        disk:
+                          description: >-
+                            Space on the node's disk for the working folder, other written files and the
+                            log, such as `50Gi`. Unlimited if absent.
+                          nullable: true
+                          pattern: ^[1-9][0-9]{0,5}[MGT]i?$
+                          type: string
+                        memory:
+                          description: Memory, such as `32Gi`. It includes `/dev/shm`.
+                          pattern: ^[1-9][0-9]{0,5}[MGT]i?$
+                          type: string
+                        name:
+                          description: Name of the size.
+                          maxLength: 63
+                          minLength: 1
+                          pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                          type: string
+                      required:
+                      - cpu
+                      - memory
+                      - name
+                      type: object
+                    maxItems: 16
+                    minItems: 1
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
+                  startSeconds:
+                    description: >-
+                      Seconds after which a run ends if its command has not started, as on a full
+                      node or without its image. Defaults to 600.
+                    format: int64
+                    maximum: 86400.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                  volume:
+                    description: >-
+                      Name of a PersistentVolumeClaim in `society-runs`. Each wearer has a folder of
+                      it as `/data`, which outlasts its runs.
+                    maxLength: 253
+                    minLength: 1
+                    nullable: true
+                    pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                    type: string
+                required:
+                - images
+                - sizes
+                type: object
               skills:
                 description: >-
                   Skills of the wearers. They are metadata for people and programs that look for
@@ -303,6 +380,10 @@ spec:
               rule: "!has(self.throttles) || !has(self.throttles.quorumGated) || !self.throttles.quorumGated || !has(self.authority) || (has(self.authority.namespaces) && self.authority.namespaces.size() > 0) || !has(self.authority.rules) || !self.authority.rules.exists(r, r.resources.exists(x, x in ['secrets', 'pods/exec', 'pods/attach', 'pods/ephemeralcontainers', 'nodes/proxy']))"
             - message: "a tunnel leads only to phones: add an entry with the class phone to requirements.devices"
               rule: "!has(self.tunnel) || !self.tunnel || (has(self.requirements) && has(self.requirements.devices) && self.requirements.devices.exists(d, d.class == 'phone'))"
+            - message: "a hat with run needs termSeconds: a machine ends a run by it, also without the API server"
+              rule: "!has(self.run) || (has(self.termSeconds) && self.termSeconds > 0)"
+            - message: "a container gets no phones: use tunnel instead of run, which brings them to the wearer's computer"
+              rule: "!has(self.run) || !has(self.requirements) || !has(self.requirements.devices) || self.requirements.devices.all(d, d.class != 'phone')"
           status:
             description: Observed state of the hat, written by the operator.
             nullable: true

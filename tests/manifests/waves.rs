@@ -21,7 +21,7 @@ fn wave(object: &DynamicObject) -> i32 {
 fn expected(kind: &str) -> i32 {
     match kind {
         "Namespace" | "CustomResourceDefinition" => 0,
-        "HatPolicy" => 1,
+        "HatPolicy" | "NetworkPolicy" => 1,
         "ValidatingAdmissionPolicy" | "ValidatingAdmissionPolicyBinding" => 2,
         "ServiceAccount" | "ClusterRole" | "ClusterRoleBinding" | "Role" | "RoleBinding" => 3,
         "Deployment" => 4,
@@ -33,7 +33,7 @@ fn expected(kind: &str) -> i32 {
 
 #[tokio::test]
 async fn each_kind_has_its_wave_and_kubectl_goes_in_the_same_order() {
-    for folder in ["", "operator", "agents"] {
+    for folder in ["", "operator", "agents", "runs"] {
         let objects = built(&k8s(folder)).await;
         for object in &objects {
             assert_eq!(wave(object), expected(&object.types.as_ref().unwrap().kind), "{}", named(object));

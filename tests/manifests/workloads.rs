@@ -1,5 +1,6 @@
 //! The script with which a control plane of NixOS applies the workload controller. The API server is real; `crictl` prints a file.
 
+use std::ffi::OsString;
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
 
@@ -16,6 +17,8 @@ const DEPLOYMENT: [&str; 3] = ["deployment", "hatrack-workloads", "--namespace=s
 struct Server {
     kubectl: Kubectl,
     folder: TempDir,
+    /// The variables that choose the controller.
+    controller: Vec<(&'static str, OsString)>,
 }
 
 impl Server {
@@ -25,7 +28,7 @@ impl Server {
         let crictl = folder.path().join("crictl");
         fs::write(&crictl, "#!/bin/sh\nexec cat imported.json\n").unwrap();
         fs::set_permissions(crictl, fs::Permissions::from_mode(0o755)).unwrap();
-        Self { kubectl, folder }
+        Self { kubectl, folder, controller: vec![("MANIFESTS", k8s("agents/workloads").into())] }
     }
 
     /// Runs the script on a node whose system has the image `built`, while k3s has `imported`. Returns its success and its messages.
@@ -42,7 +45,7 @@ impl Server {
             .env("PATH", format!("{}:{}", folder.display(), std::env::var("PATH").unwrap()))
             .env("HOME", folder)
             .env("KUBECONFIG", &self.kubectl.kubeconfig)
-            .env("MANIFESTS", k8s("agents/workloads"))
+            .envs(self.controller.clone())
             .envs([("IMAGE", "image.tar.gz"), ("NODE", node), ("PATIENCE", "0")])
             .output()
             .await
@@ -90,4 +93,15 @@ async fn controller_follows_the_image_and_a_foreign_one_stays() {
         server.switch_well("two", "c").await["spec"]["template"]["metadata"]["annotations"],
         json!({"image.society.zeta.io/one": "sha256:b", "image.society.zeta.io/two": "sha256:c"})
     );
+}
+
+#[tokio::test]
+async fn controller_of_runs_comes_with_its_namespace_and_its_fence() {
+    let plane = ControlPlane::private(Options::default()).await.unwrap();
+    let controller = vec![("MANIFESTS", k8s("runs").into()), ("DEPLOYMENT", "hatrack-runs".into())];
+    let server = Server { controller, ..Server::of(&plane) };
+    server.kubectl.run(&["apply", "-f", k8s("namespace.yaml").to_str().unwrap()]).await.well();
+    let (well, said) = server.switch("one", "a", "a").await;
+    assert!(well, "{said}");
+    server.kubectl.run(&["get", "--kustomize", k8s("runs").to_str().unwrap()]).await.well();
 }

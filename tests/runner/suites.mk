@@ -68,7 +68,7 @@ released: setup-released
 
 pods: setup
 	@tests/pods/setup >/dev/null
-	$(STEP) $(CARGO_TEST) --test pods
+	$(STEP) $(CARGO_TEST) --test pods --test runs
 
 restore: setup
 	$(STEP) tests/nix/restore

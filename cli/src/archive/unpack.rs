@@ -36,7 +36,7 @@ pub fn unpack(reader: impl Read, root: &Path, target: Target) -> anyhow::Result<
         written.with_context(|| format!("failed to write `{}`", path.display()))?;
     }
     // An archive ends with two empty blocks. The entries end at the first, but also without any.
-    archive.into_inner().read_exact(&mut [0; 512]).context(CUT)?;
+    archive.into_inner().read_exact(&mut [0; 512]).ok().context(CUT)?;
     Ok(unpacked)
 }
 

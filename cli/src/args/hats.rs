@@ -280,7 +280,7 @@ pub struct BindingName {
     pub namespace: Option<String>,
 }
 
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 #[command(next_help_heading = "Identity")]
 pub struct IdentityOptions {
     /// Act as this service account, instead of as yourself

@@ -52,7 +52,7 @@ pub struct Run {
     #[arg(long, conflicts_with = "include")]
     pub no_files: bool,
 
-    /// Copy this folder back when the command ends, also after a failure
+    /// Copy this folder or file back when the command ends, also after a failure
     #[arg(long, value_name = "PATH", value_parser = inner_path)]
     pub output: Option<PathBuf>,
 
@@ -100,7 +100,7 @@ pub struct Logs {
 pub enum RunFiles {
     /// Unpack the archive on stdin, and fail unless it is this one.
     Receive { sha256: String, bytes: u64 },
-    /// Send this folder to each connection.
+    /// Send this folder or file to each connection.
     Serve { folder: PathBuf },
 }
 

@@ -11,7 +11,7 @@ use super::wear::wait::{BindingWatch, WaitResult};
 use crate::args::Logs;
 use crate::clock;
 use crate::cluster::Cluster;
-use crate::errors::CommandError;
+use crate::errors::{self, CommandError};
 use crate::exit::Exit;
 use crate::output::Printer;
 use crate::view::bindings;
@@ -58,15 +58,17 @@ pub async fn run(options: &Logs, printer: &Printer) -> anyhow::Result<Exit> {
             code = signals.next() => Ok(Exit::Code(code)),
         };
     }
+    let mut shown = Ok(());
     if state.has_started(container::COMMAND) {
-        log::show(&job, &state.pod_name(), &mut Cursor::default(), false).await??;
+        shown = log::show(&job, &state.pod_name(), &mut Cursor::default(), false).await?;
     }
+    let exit = shown.map_or_else(|error| errors::report(&error, printer), |()| Exit::Success);
     if state.is_over() {
         job.with_cause(state).await.conclude(printer);
     } else {
         printer.hint("the run goes on: `--follow` shows the rest");
     }
-    Ok(Exit::Success)
+    Ok(exit)
 }
 
 fn waits(binding: &HatBinding) -> String {

@@ -11,8 +11,10 @@ use crate::archive::{Digested, Target, pack, select, unpack};
 use crate::args::RunFiles;
 use crate::exit::Exit;
 
-/// The first line of an answer, if an archive follows. Any other says why none does.
-pub const FOLLOWS: &str = "ok";
+/// First lines of an answer. After the first two, an archive follows. Any other line is an error.
+pub const FOLDER: &str = "folder";
+pub const FILE: &str = "file";
+pub const ABSENT: &str = "absent";
 
 const BUFFER: usize = 1 << 16;
 
@@ -40,14 +42,18 @@ fn receive(archive: impl Read, sha256: &str, folder: &Path) -> anyhow::Result<()
     Ok(())
 }
 
-fn send(mut stream: &TcpStream, folder: &Path) -> anyhow::Result<()> {
-    let paths =
-        if folder.is_dir() { select::all(folder) } else { Err(anyhow::anyhow!("the command has made no such folder")) };
+fn send(mut stream: &TcpStream, path: &Path) -> anyhow::Result<()> {
+    let (root, paths) = match path.metadata() {
+        Ok(found) if found.is_dir() => (path, select::all(path)),
+        Ok(_) => (path.parent().unwrap_or(path), Ok(path.file_name().into_iter().map(Into::into).collect())),
+        Err(error) => (path, Err(error.into())),
+    };
     match paths {
         Ok(paths) => {
-            writeln!(stream, "{FOLLOWS}")?;
-            pack(folder, &paths, BufWriter::with_capacity(BUFFER, stream))?;
+            writeln!(stream, "{}", if root == path { FOLDER } else { FILE })?;
+            pack(root, &paths, BufWriter::with_capacity(BUFFER, stream))?;
         }
+        Err(_) if path.try_exists().is_ok_and(|exists| !exists) => writeln!(stream, "{ABSENT}")?,
         Err(error) => writeln!(stream, "{error:#}")?,
     }
     // A forwarded connection drops what is still on its way when this end closes.

@@ -170,7 +170,7 @@ pub struct Run {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub files: Option<Files>,
 
-    /// A folder below the working folder that the wearer may fetch.
+    /// A folder or file below the working folder that the wearer may fetch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 256))]
     #[x_kube(validation = Rule::new("!self.startsWith('/') && !('/' + self + '/').contains('/../')")

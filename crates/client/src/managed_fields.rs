@@ -102,6 +102,16 @@ impl Filter {
 mod tests {
     use super::*;
 
+    #[tokio::test]
+    async fn log_of_a_pod_stays_as_it_is() {
+        const TEXT: &str = r#"{"metadata":{"managedFields":[]}}"#;
+        for (kind, stays) in [("text/plain; charset=utf-8", true), ("application/json", false)] {
+            let answer = Response::builder().header(CONTENT_TYPE, kind).body(http_body_util::Full::from(TEXT)).unwrap();
+            let body = remove(answer).into_body().collect().await.ok().unwrap().to_bytes();
+            assert_eq!(body == TEXT, stays, "{kind}");
+        }
+    }
+
     fn filtered(text: &str, chunk: usize) -> String {
         let mut filter = Filter::default();
         String::from_utf8(text.as_bytes().chunks(chunk).flat_map(|chunk| filter.apply(chunk)).collect()).unwrap()

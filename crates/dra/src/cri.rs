@@ -16,6 +16,9 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const CREATED: i32 = 0;
 const EXITED: i32 = 2;
 
+/// The state of a sandbox in which containers can run.
+const READY: i32 = 0;
+
 #[derive(Message)]
 struct ListSandboxes {
     #[prost(message, optional, tag = "1")]
@@ -31,11 +34,19 @@ struct SandboxFilter {
 #[derive(Message)]
 struct Sandboxes {
     #[prost(message, repeated, tag = "1")]
-    items: Vec<Id>,
+    items: Vec<Sandbox>,
 }
 
-/// A sandbox, or the request to stop one or to remove a container.
-#[derive(Clone, Message)]
+#[derive(Message)]
+struct Sandbox {
+    #[prost(string, tag = "1")]
+    id: String,
+    #[prost(int32, tag = "3")]
+    state: i32,
+}
+
+/// The request to stop a sandbox, or to remove a container.
+#[derive(Message)]
 struct Id {
     #[prost(string, tag = "1")]
     id: String,
@@ -88,40 +99,36 @@ impl Runtime {
         let sandboxes: Sandboxes =
             self.call("/runtime.v1.RuntimeService/ListPodSandbox", ListSandboxes { filter }).await?;
         for sandbox in sandboxes.items {
-            let mut commands = self.commands(&sandbox).await?;
-            if commands.iter().all(|command| command.state == CREATED) {
-                // The container may be in the making, with its devices. In a stopped sandbox it does not start.
-                self.call::<_, Empty>("/runtime.v1.RuntimeService/StopPodSandbox", sandbox.clone()).await?;
-                commands = self.commands(&sandbox).await?;
+            for command in
+                self.commands(&sandbox).await?.into_iter().filter(|command| ![CREATED, EXITED].contains(&command.state))
+            {
+                let (stop, grace) =
+                    (StopContainer { id: command.id, seconds: STOP_SECONDS }, STOP_SECONDS.unsigned_abs());
+                let limit = TIMEOUT + Duration::from_secs(grace);
+                grpc::call::<_, Empty>(&self.socket, "/runtime.v1.RuntimeService/StopContainer", stop, limit).await?;
             }
-            for command in commands {
-                self.end(command).await?;
+            // The command can have passed a device to another container, and one that is in the making cannot start afterwards.
+            if sandbox.state == READY {
+                self.call::<_, Empty>("/runtime.v1.RuntimeService/StopPodSandbox", Id { id: sandbox.id.clone() })
+                    .await?;
             }
-            let is_dead = self.commands(&sandbox).await?.iter().all(|command| command.state == EXITED);
-            anyhow::ensure!(is_dead, "a container of the sandbox {} has not ended", sandbox.id);
+            for Container { id, state } in self.commands(&sandbox).await? {
+                anyhow::ensure!([CREATED, EXITED].contains(&state), "the container {id} has not ended");
+                // The runtime refuses this while the container starts.
+                if state == CREATED {
+                    self.call::<_, Empty>("/runtime.v1.RuntimeService/RemoveContainer", Id { id }).await?;
+                }
+            }
         }
         Ok(())
     }
 
-    async fn commands(&self, sandbox: &Id) -> anyhow::Result<Vec<Container>> {
+    async fn commands(&self, sandbox: &Sandbox) -> anyhow::Result<Vec<Container>> {
         let labels = [("io.kubernetes.container.name".to_owned(), container::COMMAND.to_owned())].into();
         let filter = Some(ContainerFilter { sandbox: sandbox.id.clone(), labels });
         let found: Containers =
             self.call("/runtime.v1.RuntimeService/ListContainers", ListContainers { filter }).await?;
         Ok(found.containers)
-    }
-
-    async fn end(&self, Container { id, state }: Container) -> anyhow::Result<Empty> {
-        match state {
-            EXITED => Ok(Empty {}),
-            // The runtime refuses this while the container starts.
-            CREATED => self.call("/runtime.v1.RuntimeService/RemoveContainer", Id { id }).await,
-            _ => {
-                let (stop, grace) = (StopContainer { id, seconds: STOP_SECONDS }, STOP_SECONDS.unsigned_abs());
-                let limit = TIMEOUT + Duration::from_secs(grace);
-                grpc::call(&self.socket, "/runtime.v1.RuntimeService/StopContainer", stop, limit).await
-            }
-        }
     }
 
     async fn call<Q, A>(&self, method: &'static str, request: Q) -> anyhow::Result<A>

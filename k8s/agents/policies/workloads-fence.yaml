@@ -33,7 +33,7 @@ spec:
       message: "the workload controller may write only objects with its label"
       reason: Forbidden
     - expression: >-
-        !request.namespace.startsWith('kube-') && request.namespace != 'society-system'
+        !request.namespace.startsWith('kube-') && !(request.namespace in ['society-system', 'society-runs'])
       message: "the workload controller may not write in a system namespace"
       reason: Forbidden
     - expression: >-

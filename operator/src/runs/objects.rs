@@ -77,7 +77,9 @@ pub fn job(binding: &HatBinding, limits: Option<&RunLimits>, helper_image: &str)
         add_volume(&mut pod, volume, &origin.wearer);
     }
     let name = run::name_of(&origin.uid);
-    if origin.node.is_some() {
+    if let Some(node) = &origin.node {
+        // kube-scheduler takes the allocation from a claim that is all that keeps a pod from another node.
+        pod["affinity"] = json!({"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": selector(node)}});
         pod["resourceClaims"] = json!([{"name": CLAIMED, "resourceClaimName": name}]);
         pod["containers"][0]["resources"]["claims"] = json!([{"name": CLAIMED}]);
     }
@@ -98,6 +100,11 @@ fn literal(text: &str) -> String {
     text.replace('$', "$$")
 }
 
+/// Any process of a node could serve an image of `localhost`. `None` is the default of Kubernetes.
+fn pull_policy(image: &str) -> Option<&'static str> {
+    image.starts_with("localhost/").then_some("Never")
+}
+
 /// The command is the first container.
 fn pod(run: &Run, size: &Size, of_hat: &[(&str, String)], helper_image: &str) -> Value {
     let mut amounts = json!({"cpu": size.cpu, "memory": size.memory});
@@ -116,6 +123,7 @@ fn pod(run: &Run, size: &Size, of_hat: &[(&str, String)], helper_image: &str) ->
     let mut command = json!({
         "name": container::COMMAND,
         "image": run.image,
+        "imagePullPolicy": pull_policy(&run.image),
         "command": run.command.iter().map(|word| literal(word)).collect::<Value>(),
         "env": variables.map(|(name, value)| json!({"name": name, "value": literal(value)})).collect::<Value>(),
         "stdin": run.terminal,
@@ -132,7 +140,8 @@ fn pod(run: &Run, size: &Size, of_hat: &[(&str, String)], helper_image: &str) ->
     let helper = |name: &str, arguments: Value, resources: &Value| {
         let capabilities = json!({"drop": ["ALL"], "add": ["DAC_OVERRIDE"]});
         json!({
-            "name": name, "image": helper_image, "args": arguments, "resources": resources,
+            "name": name, "image": helper_image, "imagePullPolicy": pull_policy(helper_image),
+            "args": arguments, "resources": resources,
             "workingDir": WORK, "volumeMounts": [work], "terminationMessagePolicy": "FallbackToLogsOnError",
             "securityContext": {"runAsUser": 0, "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "capabilities": capabilities},
         })
@@ -192,8 +201,11 @@ pub fn claim(job: &Job) -> Value {
 /// The status of the claim, which leaves kube-scheduler only the hat's node.
 pub fn allocation(node: &str) -> Value {
     let result = json!({"request": CLAIMED, "driver": DRIVER, "pool": CLAIMED, "device": CLAIMED});
-    let term = json!({"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]});
-    json!({"allocation": {"devices": {"results": [result]}, "nodeSelector": {"nodeSelectorTerms": [term]}}})
+    json!({"allocation": {"devices": {"results": [result]}, "nodeSelector": selector(node)}})
+}
+
+fn selector(node: &str) -> Value {
+    json!({"nodeSelectorTerms": [{"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}]})
 }
 
 /// What the wearer may do. It never has exec, which would run a command that nobody has signed.

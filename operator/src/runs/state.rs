@@ -12,6 +12,7 @@ pub const TAKEN_OFF: &str = "the hat was taken off";
 
 /// A shell adds this to the number of a signal.
 const SIGNALLED: i32 = 128;
+const MAX_SIGNAL: i32 = 64;
 
 fn states(pod: &Pod) -> impl Iterator<Item = (&str, &ContainerState)> {
     let lists = pod.status.iter().flat_map(|status| [&status.init_container_statuses, &status.container_statuses]);
@@ -91,7 +92,9 @@ fn of_command(end: &ContainerStateTerminated, binding: Option<&HatBinding>) -> S
             format!("the command could not start: {}", message.split_once("exec: ").map_or(message, |(_, rest)| rest))
         }
         Some("Unknown" | "ContainerStatusUnknown") => "its machine has restarted, or has lost the container".to_owned(),
-        _ if end.exit_code > SIGNALLED => format!("the command was ended by signal {}", end.exit_code - SIGNALLED),
+        _ if (SIGNALLED + 1..=SIGNALLED + MAX_SIGNAL).contains(&end.exit_code) => {
+            format!("the command was ended by signal {}", end.exit_code - SIGNALLED)
+        }
         _ => "the command has ended".to_owned(),
     };
     // A machine that is cut off stops the command by itself, and one whose device is gone makes it fail.
@@ -132,6 +135,7 @@ mod tests {
         let shutdown = json!({"type": "DisruptionTarget", "status": "True", "reason": "TerminationByKubelet", "message": "shutdown"});
         for (status, words) in [
             (command(json!({"exitCode": 3, "reason": "Error"})), "the command has ended"),
+            (command(json!({"exitCode": 255, "reason": "Error"})), "the command has ended"),
             (command(json!({"exitCode": 143, "reason": "Error"})), "signal 15"),
             (command(json!({"exitCode": 137, "reason": "OOMKilled"})), "out of memory"),
             (command(json!({"exitCode": 255, "reason": "Unknown"})), "its machine has restarted"),

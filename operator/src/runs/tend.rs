@@ -80,7 +80,13 @@ impl Run<'_> {
         if !is_fetched {
             self.stop().await?;
         }
-        self.give_access().await?;
+        match self.give_access().await {
+            // It must not keep the hat on.
+            Err(error) if error.is_permanent() => {
+                tracing::warn!(job = self.job.name_any(), %error, "the wearer cannot read an ended run");
+            }
+            given => given?,
+        }
         if is_fetched {
             return Ok(self.until(after(FETCH).min(self.origin.expires_at)));
         }
@@ -210,13 +216,13 @@ impl Run<'_> {
         }
     }
 
-    /// The newest warning about the pod or the Job, or that an image is being pulled.
+    /// The newest failure of the pod or the Job, or that an image is being pulled.
     async fn last_event(&self) -> Result<Option<String>, ApiError> {
         let uid = self.pod.as_ref().map_or_else(|| self.job.uid(), ResourceExt::uid).unwrap_or_default();
         let about = ListParams::default().fields(&format!("involvedObject.uid={uid}"));
         let events = self.requests.list::<Event>(&about).await?.into_iter();
-        let telling = events
-            .filter(|event| event.type_.as_deref() == Some("Warning") || event.reason.as_deref() == Some("Pulling"));
+        let is_telling = |reason: &str| reason.starts_with("Failed") || reason == "Pulling";
+        let telling = events.filter(|event| event.reason.as_deref().is_some_and(is_telling));
         Ok(telling.max_by_key(|event| event.last_timestamp.as_ref().map(|time| time.0)).and_then(|event| event.message))
     }
 

@@ -19,6 +19,7 @@ mod process;
 mod registration;
 mod repair;
 mod replay;
+mod runs;
 mod sample;
 mod scheduler;
 mod signals;
@@ -47,7 +48,7 @@ const LIMIT: Duration = Duration::from_mins(30);
 
 /// Measures what hatrack costs on this machine
 ///
-/// HATRACK_AGENT, HATRACK_OPERATOR, HATRACK_FLEET, HATRACK_KEEPER and HATRACK_CLI name the programs to measure. `make bench TOPICS=...`
+/// HATRACK_AGENT, HATRACK_OPERATOR, HATRACK_FLEET, HATRACK_KEEPER, HATRACK_DRA and HATRACK_CLI name the programs to measure. `make bench TOPICS=...`
 /// builds them and sets these.
 #[derive(Parser)]
 struct Arguments {
@@ -77,6 +78,8 @@ enum Topic {
     Phones,
     /// `adb push` and a new adb connection through the tunnel, beside `ssh -L`; needs root
     Tunnel,
+    /// `hatrack run` on a real kubelet, beside `kubectl run` and `kubectl cp`; needs root
+    Runs,
     /// From `hatrack op ask` to the start of the unit, and orders per second; needs root
     Repair,
     /// Start and memory of the operator
@@ -125,6 +128,7 @@ async fn measure(table: &mut Table, topic: Topic) -> Result<()> {
         Topic::Rest => with_agent(table, footprint::measure_rest).await,
         Topic::Phones => with_agent(table, phones::measure).await,
         Topic::Tunnel => tunnel::measure(table).await,
+        Topic::Runs => runs::measure(table).await,
         Topic::Repair => repair::measure(table).await,
         Topic::Operator => operator::measure(table, &*plane().await?).await,
         Topic::Writes => writes::measure(&ControlPlane::private(Options::default()).await?).await,

@@ -4,6 +4,10 @@
 //! They differ in three ways: the shared libraries are the host's, at the host's paths; BusyBox is Debian's; and there are no
 //! manual pages or completions.
 
+pub mod runs;
+
+use std::path::Path;
+
 use hatrack_testbed::{Downloads, Image, Result, program};
 use serde_json::json;
 
@@ -15,22 +19,27 @@ const CA_BUNDLES: [&str; 3] =
 
 /// The package `hatrack-operator-image`.
 pub fn operator_image(downloads: &Downloads) -> Result<Image> {
-    image("hatrack-operator", downloads)
+    image("hatrack-operator", &program("hatrack-operator")?, downloads)
 }
 
 /// The package `hatrack-image`.
 pub fn hatrack_image(downloads: &Downloads) -> Result<Image> {
+    hatrack_image_of(&program("hatrack")?, downloads)
+}
+
+/// The same with this build of the command line.
+fn hatrack_image_of(built: &Path, downloads: &Downloads) -> Result<Image> {
     let busybox = stored("busybox", "bin/busybox");
-    let image = image("hatrack", downloads)?.copy(&busybox, downloads.busybox()).link("/bin/busybox", &busybox);
+    let image = image("hatrack", built, downloads)?.copy(&busybox, downloads.busybox()).link("/bin/busybox", &busybox);
     Ok(downloads.applets()?.iter().fold(image, |image, applet| image.link(format!("/bin/{applet}"), &busybox)))
 }
 
-fn image(name: &str, downloads: &Downloads) -> Result<Image> {
+fn image(name: &str, built: &Path, downloads: &Downloads) -> Result<Image> {
     let executable = stored(&format!("{name}-{VERSION}"), &format!("bin/{name}"));
     let bundle = stored("nss-cacert", "etc/ssl/certs/ca-bundle.crt");
     let config = json!({"Entrypoint": [executable], "Env": ["PATH=/bin"], "User": "65532:65532"});
     let image = Image::new(&format!("localhost/{name}:{VERSION}"), config)
-        .program(&executable, &program(name)?)?
+        .program(&executable, built)?
         .link(format!("/bin/{name}"), &executable)
         .copy(&bundle, downloads.path("conda/ssl/cacert.pem"));
     Ok(CA_BUNDLES.iter().fold(image, |image, link| image.link(link, &bundle)))

@@ -11,11 +11,6 @@ use kube::{Api, Resource};
 
 use super::{Error, Kubernetes, failed};
 
-/// The controller gives the permission only after it has made the object.
-fn if_granted<K>(answer: Result<K, Error>) -> Result<Option<K>, Error> {
-    answer.map(Some).or_else(|error| if error.lacks_role() || error.is_not_found() { Ok(None) } else { Err(error) })
-}
-
 impl Kubernetes {
     /// Streams are silent for as long as the command is.
     fn streams(&self) -> Api<Pod> {
@@ -24,13 +19,16 @@ impl Kubernetes {
 
     /// Whether the component for runs is installed. It lets everybody read its namespace.
     pub async fn has_runs(&self) -> Result<bool, Error> {
-        let found = Api::<Namespace>::all(self.client.clone()).get(run::NAMESPACE).await;
-        Ok(if_granted(found.map_err(failed("look for the component for runs")))?.is_some())
+        let found = Api::<Namespace>::all(self.client.clone()).get_opt(run::NAMESPACE).await;
+        match found.map_err(failed("look for the component for runs")) {
+            Err(error) if error.lacks_role() => Ok(false),
+            found => Ok(found?.is_some()),
+        }
     }
 
     pub async fn job_of_run(&self, binding: &str) -> Result<Option<Job>, Error> {
         let jobs = Api::namespaced(self.client.clone(), run::NAMESPACE);
-        if_granted(jobs.get(&run::name_of(binding)).await.map_err(failed("read the Job of the run")))
+        jobs.get_opt(&run::name_of(binding)).await.map_err(failed("read the Job of the run"))
     }
 
     /// `None` if it is gone. A missing permission is an error.

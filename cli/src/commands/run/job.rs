@@ -20,6 +20,9 @@ const POLL: (Duration, Duration) = (Duration::from_millis(50), Duration::from_se
 /// The controller names the cause a moment after the command has ended, unless it is down.
 const CAUSE_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// After so long without the permission to read it, a Job counts as deleted.
+const REFUSAL_TIMEOUT: Duration = Duration::from_secs(45);
+
 #[derive(Default)]
 pub struct State {
     pub has_job: bool,
@@ -31,7 +34,9 @@ impl State {
     pub fn container(&self, name: &str) -> Option<&ContainerState> {
         let status = self.pod.as_ref()?.status.as_ref()?;
         let mut all = status.init_container_statuses.iter().chain(&status.container_statuses).flatten();
-        all.find(|status| status.name == name)?.state.as_ref()
+        let status = all.find(|status| status.name == name)?;
+        // When a pod ends, the kubelet also gives an exit code to containers that it has never created.
+        status.state.as_ref().filter(|state| state.terminated.is_none() || status.container_id.is_some())
     }
 
     pub fn has_started(&self, name: &str) -> bool {
@@ -82,23 +87,38 @@ pub struct Job<'a> {
     /// UID of the binding.
     binding: String,
     had_job: Cell<bool>,
+    refused_since: Cell<Option<Instant>>,
     is_unreachable: Cell<bool>,
     last_wait: RefCell<String>,
 }
 
 impl<'a> Job<'a> {
     pub fn new(kubernetes: &'a Kubernetes, binding: String, printer: &'a Printer) -> Self {
-        let (had_job, is_unreachable, last_wait) = Default::default();
-        Self { kubernetes, printer, binding, had_job, is_unreachable, last_wait }
+        let (had_job, refused_since, is_unreachable, last_wait) = Default::default();
+        Self { kubernetes, printer, binding, had_job, refused_since, is_unreachable, last_wait }
     }
 
     /// Also says why the command has not started, if that is new.
     pub async fn look(&self) -> Result<State, Error> {
-        let Some(job) = self.kubernetes.job_of_run(&self.binding).await? else {
+        let job = match self.kubernetes.job_of_run(&self.binding).await {
+            // The wearer's role comes and goes with the Job. But an API server that has just started also knows no role.
+            Err(error) if error.lacks_role() && self.had_job.get() => {
+                let since = self.refused_since.get().unwrap_or_else(Instant::now);
+                self.refused_since.set(Some(since));
+                if since.elapsed() < REFUSAL_TIMEOUT {
+                    return Err(error);
+                }
+                None
+            }
+            Err(error) if error.lacks_role() => None,
+            found => found?,
+        };
+        let Some(job) = job else {
             let cause = self.had_job.get().then(|| "its Job was deleted".to_owned());
             return Ok(State { cause, ..State::default() });
         };
         self.had_job.set(true);
+        self.refused_since.set(None);
         let note = |name| job.annotations().get(name).cloned();
         let pod = match note(annotation::POD) {
             Some(name) => self.kubernetes.pod_of_run(&name).await?,

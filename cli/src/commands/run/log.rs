@@ -36,6 +36,8 @@ pub struct Cursor {
     /// How many bytes of this line were shown.
     shown: usize,
     has_gap: bool,
+    /// Whether a line had no time, which makes it an error of the kubelet.
+    has_error: bool,
 }
 
 impl Cursor {
@@ -73,9 +75,9 @@ impl Cursor {
         output
     }
 
-    /// A line without a time is an error of the kubelet, and no output.
     fn begin_line(&mut self, time: Option<Timestamp>) {
         self.shown = usize::MAX;
+        self.has_error |= time.is_none();
         let Some(time) = time else { return };
         let same = self.last.filter(|(last, ..)| *last == time);
         if self.repeated > 0 && Some(time) <= self.newest {
@@ -102,6 +104,9 @@ pub async fn show(job: &Job<'_>, pod: &str, cursor: &mut Cursor, follow: bool) -
     };
     loop {
         let (output, length) = match timeout(SILENCE, stream.fill_buf()).await {
+            Ok(Ok([])) if std::mem::take(&mut cursor.has_error) => {
+                return Ok(Err(CommandError::failed("failed to read the output: the node cannot open the log").into()));
+            }
             Ok(Ok([])) => return Ok(Ok(())),
             Ok(Ok(chunk)) => (cursor.feed(chunk), chunk.len()),
             Ok(Err(error)) => return Ok(Err(anyhow::Error::new(error).context("failed to read the output"))),
@@ -183,6 +188,6 @@ mod tests {
         cursor.feed(LOG.as_bytes());
         cursor.rewind();
         assert_eq!(cursor.feed(b"failed to open the log\n2026-01-01T00:01:00.000000000Z later\n"), b"later\n");
-        assert!(cursor.has_gap);
+        assert!(cursor.has_gap && cursor.has_error);
     }
 }

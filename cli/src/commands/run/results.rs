@@ -1,5 +1,6 @@
 //! Copies a folder of a run back to this computer.
 
+use std::fs;
 use std::io::{self, BufRead, BufReader, Read};
 use std::path::Path;
 use std::sync::Arc;
@@ -16,76 +17,81 @@ use super::job::Job;
 use super::ports;
 use super::upload::PROGRESS;
 use crate::archive::{Target, Unpacked, unpack};
-use crate::commands::run_files::FOLLOWS;
-use crate::errors::CommandError;
+use crate::commands::run_files::{ABSENT, FILE, FOLDER};
+use crate::errors::{self, CommandError};
 use crate::view::{amount, runs};
 
 const SILENCE: Duration = Duration::from_secs(30);
 
-/// The pause before each attempt but the first. A short command can end before the results are served.
-const PAUSES: [Duration; 5] = [
-    Duration::from_millis(500),
-    Duration::from_secs(2),
-    Duration::from_secs(5),
-    Duration::from_secs(15),
-    Duration::from_secs(30),
-];
+/// Limits of the pause between two attempts. A short command can end before its results are served.
+const PAUSE: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(16));
 
-/// Fetches the folder as it is now. One that does not exist is no error, because a command may fail before it makes it.
-pub async fn fetch(job: &Job<'_>, pod: &str, folder: &Path) -> anyhow::Result<()> {
-    let (mut pauses, name) = (PAUSES.into_iter(), folder.display());
-    let answer = loop {
-        let error = match attempt(job, pod, folder).await {
-            Ok(answer) => break answer,
-            Err(error) => error,
+/// Fetches a folder or file as it is now. One that does not exist is no error, because a command may fail before it makes it.
+///
+/// The pod has the only copy, so this tries for as long as the pod is there. The controller limits that to an hour after the command.
+pub async fn fetch(job: &Job<'_>, pod: &str, path: &Path) -> anyhow::Result<()> {
+    let (mut pause, name) = (PAUSE.0, path.display());
+    let unpacked = loop {
+        let error = match attempt(job, pod, path).await {
+            Ok(unpacked) => break unpacked,
+            Err(error) => error.context(format!("failed to copy `{name}` back")),
         };
-        let is_served = job.look().await.map_or(true, |state| state.serves_results());
-        match pauses.next().filter(|_| is_served) {
-            Some(pause) => sleep(pause).await,
-            None if is_served => return Err(error.context(format!("failed to copy `{name}` back"))),
-            None => {
-                let error =
-                    CommandError::failed(format!("failed to copy `{name}` back: the pod has ended with the hat"));
-                return Err(error.with_hint("files in the hat's volume outlast a run").into());
-            }
+        if job.look().await.is_ok_and(|state| !state.serves_results()) {
+            let error = CommandError::failed(format!("failed to copy `{name}` back: the pod has ended with the hat"));
+            return Err(error.with_hint("files in the hat's volume outlast a run").into());
         }
+        if pause == PAUSE.0 * 8 {
+            errors::report(&error, job.printer);
+            job.printer.note("trying again; Ctrl-C gives the results up");
+        }
+        sleep(pause).await;
+        pause = (pause * 2).min(PAUSE.1);
     };
-    match answer {
-        Ok(Unpacked { files, bytes, links }) if links.is_empty() => {
-            job.say(&format!("copied `{name}`: {}", runs::files(files, bytes)))
+    match unpacked {
+        Some(Unpacked { files, bytes, links }) => {
+            let links =
+                if links.is_empty() { String::new() } else { format!("; links are left out: {}", runs::some(&links)) };
+            job.say(&format!("copied `{name}`: {}{links}", runs::files(files, bytes)));
         }
-        Ok(Unpacked { files, bytes, links }) => {
-            job.say(&format!(
-                "copied `{name}`: {}; links are left out: {}",
-                runs::files(files, bytes),
-                runs::some(&links)
-            ));
-        }
-        Err(why) => job.printer.note(&format!("`{name}` is not copied back: {why}")),
+        None => job.printer.note(&format!("`{name}` is not copied back: the command has made no such folder")),
     }
     Ok(())
 }
 
-/// The inner error is the pod's reason for sending nothing.
-async fn attempt(job: &Job<'_>, pod: &str, folder: &Path) -> anyhow::Result<Result<Unpacked, String>> {
+async fn attempt(job: &Job<'_>, pod: &str, path: &Path) -> anyhow::Result<Option<Unpacked>> {
     let (_connection, stream) = ports::connect(job, pod, RESULTS_PORT).await?;
     let received = Arc::new(AtomicU64::new(0));
     let reader = Blocking { stream, runtime: Handle::current(), received: Arc::clone(&received) };
-    let folder = folder.to_owned();
-    let mut unpacked = tokio::task::spawn_blocking(move || {
-        let (mut reader, mut line) = (BufReader::with_capacity(1 << 16, reader), String::new());
-        anyhow::ensure!(reader.by_ref().take(4096).read_line(&mut line)? > 0, "the pod does not answer");
-        if line.trim_end() != FOLLOWS {
-            return Ok(Err(line));
-        }
-        std::fs::create_dir_all(&folder).context("failed to create the folder")?;
-        unpack(reader, &folder, Target::Computer).map(Ok)
-    });
+    let path = path.to_owned();
+    let mut unpacked = tokio::task::spawn_blocking(move || receive(BufReader::with_capacity(1 << 16, reader), &path));
     loop {
         match timeout(PROGRESS, &mut unpacked).await {
             Ok(done) => return done?,
             Err(_) => job.say(&format!("received {}", amount::of_files(received.load(Ordering::Relaxed)))),
         }
+    }
+}
+
+fn receive(mut answer: impl BufRead, path: &Path) -> anyhow::Result<Option<Unpacked>> {
+    let mut line = String::new();
+    anyhow::ensure!(answer.by_ref().take(4096).read_line(&mut line)? > 0, "the pod does not answer");
+    match line.trim_end() {
+        ABSENT => Ok(None),
+        FOLDER => {
+            fs::create_dir_all(path).context("failed to create the folder")?;
+            unpack(answer, path, Target::Computer).map(Some)
+        }
+        // The archive could have other files too.
+        FILE => {
+            let parent = Path::new(".").join(path.parent().unwrap_or(path));
+            let folder = fs::create_dir_all(&parent).and_then(|()| tempfile::tempdir_in(&parent))?;
+            let unpacked = unpack(answer, folder.path(), Target::Computer)?;
+            if unpacked.files > 0 {
+                fs::rename(folder.path().join(path.file_name().unwrap_or_default()), path)?;
+            }
+            Ok(Some(unpacked))
+        }
+        error => anyhow::bail!("{error}"),
     }
 }
 

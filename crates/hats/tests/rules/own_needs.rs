@@ -1,4 +1,4 @@
-//! Requests with `spec.devices` or `spec.tunnelKey`.
+//! Requests with `spec.devices`, `spec.tunnelKey` or `spec.run`.
 
 use hatrack_api::hat_binding::Phase;
 use hatrack_hats::{Action, Listed, decide_endings};
@@ -78,4 +78,32 @@ fn key_goes_to_a_node_with_a_tunnel_for_as_long_as_the_hat_grants_one() {
     stage.hat("tester", hat(1, false));
     stage.settle();
     assert_eq!((stage.phase(&uid), key(&stage)), (Phase::Active, None));
+}
+
+#[test]
+fn run_needs_the_limits_of_its_hat_and_a_node_with_the_plugin() {
+    let mut stage = Stage::new();
+    for name in ["a", "b"] {
+        stage.node(name, gpus(&["24Gi"]));
+    }
+    let mut trainer = hat(1, false);
+    trainer["run"] = json!({"images": ["example.org/ml/*"], "sizes": [{"name": "small", "cpu": 1, "memory": "1Gi"}]});
+    stage.hat("trainer", trainer);
+    stage.hat("plain", json!({}));
+    let cases = [
+        ("plain", "example.org/ml/a", "small", "the request is for a run, which the hat plain does not grant"),
+        ("trainer", "example.org/a", "small", "the hat trainer does not allow the image example.org/a"),
+        ("trainer", "example.org/ml/a", "large", "the hat trainer has no size named large"),
+        ("trainer", "example.org/ml/a", "small", "0/2 nodes: 2 have no plugin for runs"),
+    ];
+    let uids = cases.map(|(hat, image, size, message)| {
+        let uid = stage.ask_with(hat, "ann", json!({"run": {"image": image, "size": size, "command": ["true"]}}));
+        stage.settle();
+        assert_eq!(stage.held(&uid).unwrap().message, message);
+        uid
+    });
+    stage.change_node("b", |node| node.status.as_mut().unwrap().runs = Some(true));
+    stage.settle();
+    assert_eq!(uids.map(|uid| stage.phase(&uid)), [Phase::Pending, Phase::Pending, Phase::Pending, Phase::Active]);
+    assert_eq!(stage.world.node("b").unwrap().hats()[0].run, Some(true));
 }

@@ -72,3 +72,59 @@ async fn tunnel_needs_phones() {
     admin.create(&hat("phone")).await.is_allowed();
     admin.create(&hat("gpu")).await.is_refused(422, "a tunnel leads only to phones");
 }
+
+fn run() -> Value {
+    json!({"image": "example.org/a", "size": "small", "command": ["true"]})
+}
+
+#[tokio::test]
+async fn command_is_the_wearers_and_only_a_verdict_can_drop_it() {
+    const IMMUTABLE: &str = "spec.run is immutable";
+    let plane = installed().await;
+    let (hat, ada, bob) = (unique("hat"), Caller::person(&plane).await, Caller::person(&plane).await);
+    ada.may("wear", &hat).await;
+    for verb in ["assign", "cosign", "supervise"] {
+        bob.may(verb, &hat).await;
+    }
+    let request = with_spec(binding(&hat, &ada.spiffe_id), &json!({"run": run()}));
+    bob.create(&request).await.is_refused(403, "only the wearer may set spec.run");
+    ada.create(&request).await.is_allowed();
+    ada.merge(&request, json!({"spec": {"run": {"command": ["false"]}}})).await.is_refused(422, IMMUTABLE);
+    let unseen = json!({"spec": {"run": null, "cosignedBy": [{"spiffeID": bob.spiffe_id}]}});
+    bob.merge(&request, unseen).await.is_refused(422, IMMUTABLE);
+    let verdict = json!({"by": bob.spiffe_id, "action": "Revoke", "at": "2026-01-01T00:00:00Z"});
+    bob.merge(&request, json!({"spec": {"run": null, "verdicts": [verdict]}})).await.is_allowed();
+    ada.merge(&request, json!({"spec": {"run": run()}})).await.is_refused(422, IMMUTABLE);
+
+    for (field, value, words) in [
+        ("env", json!([{"name": "HATRACK_WEARER", "value": ""}]), "the hat sets"),
+        ("output", json!("a/../../b"), "below the working folder"),
+        ("output", json!("/etc"), "below the working folder"),
+        ("files", json!({"sha256": "0".repeat(64), "bytes": 1 << 30}), "spec.run.files.bytes"),
+    ] {
+        let mut wrong = run();
+        wrong[field] = value;
+        ada.create(&with_spec(binding(&hat, &ada.spiffe_id), &json!({"run": wrong}))).await.is_refused(422, words);
+    }
+}
+
+#[tokio::test]
+async fn run_needs_a_term_amounts_with_units_and_no_phones() {
+    let admin = Caller::administrator(&*installed().await).await;
+    let limits = |image: &str, cpu: Value, memory: &str| json!({"run": {"images": [image], "sizes": [{"name": "small", "cpu": cpu, "memory": memory}]}});
+    let hat = |changes: &Value| {
+        let hat = json!({"apiVersion": "society.zeta.io/v1alpha1", "kind": "Hat", "metadata": {"name": unique("hat")},
+            "spec": {"termSeconds": 60, "run": limits("example.org/*", json!(8), "32Gi")["run"]}});
+        with_spec(hat, changes)
+    };
+    admin.create(&hat(&json!({}))).await.is_allowed();
+    for (changes, words) in [
+        (json!({"termSeconds": 0}), "needs termSeconds"),
+        (json!({"requirements": {"devices": [{"name": "some", "class": "phone"}]}}), "gets no phones"),
+        (limits("example.org*", json!(8), "32Gi"), "spec.run.images[0]"),
+        (limits("a", json!("many"), "32Gi"), "spec.run.sizes[0].cpu"),
+        (limits("a", json!(8), "32"), "spec.run.sizes[0].memory"),
+    ] {
+        admin.create(&hat(&changes)).await.is_refused(422, words);
+    }
+}

@@ -1,1 +1,90 @@
-fn main() {}
+//! `hatrack run` on a real kubelet. The tests share one cluster, and each leaves it without a binding, a running pod or a hold.
+
+#![allow(clippy::panic, clippy::unwrap_used, reason = "a helper of a test fails the test")]
+#![allow(clippy::print_stderr, reason = "a failed test shows its commands and the state of its cluster")]
+
+mod devices;
+mod ends;
+mod faults;
+mod lab;
+mod usage;
+
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::process::ExitCode;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use hatrack_testbed::Cluster;
+use libtest_mimic::{Arguments, Trial};
+use tokio::runtime::Runtime;
+
+use crate::lab::Lab;
+
+type Test = fn(&Runtime, &mut Lab);
+
+macro_rules! tests {
+    ($($test:path),* $(,)?) => {
+        [$((stringify!($test), (|runtime, lab| runtime.block_on(Box::pin($test(lab)))) as Test)),*]
+    };
+}
+
+fn main() -> ExitCode {
+    let tests = tests![
+        usage::files_go_there_and_results_come_back,
+        usage::terminal_and_port_reach_the_command,
+        usage::detached_run_has_a_log_for_its_wearer_alone,
+        usage::each_wearer_has_a_folder_of_the_volume,
+        usage::cosigners_sign_the_command,
+        usage::wearer_and_controller_get_no_more_than_the_hat_grants,
+        devices::container_has_its_own_devices_and_no_others,
+        devices::run_waits_for_the_node_of_its_hat,
+        devices::next_wearer_waits_until_the_last_is_dead,
+        devices::killed_plugin_keeps_its_hold_and_the_next_stops_what_is_due,
+        devices::force_deleted_pod_keeps_its_devices_until_it_is_dead,
+        devices::lost_device_ends_the_run,
+        ends::ctrl_c_stops_the_command_and_a_second_returns_at_once,
+        ends::term_revocation_and_probation_end_the_run,
+        ends::drain_memory_and_a_missing_program_are_named,
+        ends::missing_image_full_node_and_cut_upload_take_the_hat_off,
+        faults::dead_laptop_loses_its_hat,
+        faults::lost_connection_repeats_no_line,
+        faults::controller_can_be_killed_after_each_write,
+        faults::deleted_job_does_not_start_again,
+        faults::cut_off_machine_stops_the_run_and_it_starts_nowhere_else,
+        faults::runs_end_without_the_api_server,
+        faults::reboot_ends_the_run,
+        usage::examples_run_with_the_controller_in_its_pod,
+    ];
+    let missing = Cluster::missing().unwrap();
+    let shared = Arc::new((Mutex::new(None::<Lab>), Runtime::new().unwrap()));
+    let trial = |(name, test): (&str, Test)| {
+        let (shared, missing) = (Arc::clone(&shared), missing.clone());
+        Trial::test(name, move || {
+            if let Some(reason) = missing {
+                hatrack_fixtures::skip(&format!("no pod can run here: {reason}"));
+                return Ok(());
+            }
+            let (mut slot, runtime) = (shared.0.lock().unwrap_or_else(PoisonError::into_inner), &shared.1);
+            // A test that fails takes its cluster with it.
+            let mut lab = slot.take().unwrap_or_else(|| runtime.block_on(Box::pin(Lab::start())));
+            let result = catch_unwind(AssertUnwindSafe(|| {
+                test(runtime, &mut lab);
+                runtime.block_on(lab.is_clean());
+            }));
+            if let Err(failure) = result {
+                lab.show();
+                if std::env::var_os("HATRACK_KEEP_CLUSTER").is_some() {
+                    eprintln!(
+                        "the cluster stays for an hour, or until Ctrl-C: export KUBECONFIG={}",
+                        lab.file("admin").display()
+                    );
+                    std::thread::sleep(std::time::Duration::from_hours(1));
+                }
+                resume_unwind(failure);
+            }
+            *slot = Some(lab);
+            Ok(())
+        })
+    };
+    let arguments = Arguments { test_threads: Some(1), ..Arguments::from_args() };
+    libtest_mimic::run(&arguments, tests.into_iter().map(trial).collect()).exit_code()
+}

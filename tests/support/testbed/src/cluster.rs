@@ -122,6 +122,18 @@ impl Cluster {
         self.node.path(on_node)
     }
 
+    /// Does to kubelet, containerd and all containers what a reboot does: they die at once, and start again without their files in `/run`.
+    pub async fn crash_node(&mut self) -> Result<()> {
+        const CRASH: &str = "kill -9 $(pidof kubelet containerd); kill -9 $(pidof containerd-shim-runc-v2) \
+            $(grep -ls kubepods /proc/[0-9]*/cgroup | cut -d/ -f3); \
+            while pidof kubelet containerd; do sleep 0.1; done; \
+            grep -o ' /run/containerd/[^ ]*' /proc/mounts | xargs -r umount -l; rm -rf /run/containerd";
+        output(self.command("sh").args(["-c", CRASH]))?;
+        drop(Daemons(self.daemons.0.extract_if(.., |(name, _)| *name != "kube-scheduler").collect()));
+        self.spawn_containerd().await?;
+        self.start_kubelet().await
+    }
+
     /// The last lines of the log of each server. The whole logs are in [`ControlPlane::folder`].
     pub fn logs(&self) -> String {
         logs::tails(self.folder())
@@ -131,10 +143,14 @@ impl Cluster {
         let config = format!("{FOLDER}/containerd.toml");
         self.node.write(&config, &configuration::containerd(downloads))?;
         self.node.write(&format!("{FOLDER}/cni/pods.conflist"), &configuration::cni().to_string())?;
-        self.spawn("containerd", self.command("containerd").args(["--config", &config]))?;
-        let socket = self.path("/run/containerd/containerd.sock");
-        self.eventually("the socket of containerd", || std::future::ready(socket.exists())).await?;
+        self.spawn_containerd().await?;
         self.import(Image::busybox(Self::BUSYBOX, downloads)?).await
+    }
+
+    async fn spawn_containerd(&mut self) -> Result<()> {
+        self.spawn("containerd", self.command("containerd").arg(format!("--config={FOLDER}/containerd.toml")))?;
+        let socket = self.path("/run/containerd/containerd.sock");
+        self.eventually("the socket of containerd", || std::future::ready(socket.exists())).await
     }
 
     async fn start_kubelet(&mut self) -> Result<()> {

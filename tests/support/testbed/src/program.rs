@@ -102,6 +102,13 @@ impl Program {
         soon(&format!("the log line `{text}`"), said).await
     }
 
+    /// Waits for the end of the log, and returns its last line.
+    pub async fn says_last(&self) -> String {
+        let mut log = self.log.subscribe();
+        soon("the end of the log", async { while log.changed().await.is_ok() {} }).await;
+        self.lines().last().map(Value::to_string).unwrap_or_default()
+    }
+
     async fn address(&self) -> SocketAddr {
         let line = self.says("serving /metrics").await;
         line["address"].as_str().unwrap().parse().unwrap()

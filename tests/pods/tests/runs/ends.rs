@@ -1,0 +1,68 @@
+//! Each end of a run takes the hat off, and the last line names it.
+
+use std::fs;
+
+use nix::sys::signal::Signal;
+use serde_json::json;
+
+use crate::lab::{Lab, STUBBORN, WAITS};
+
+/// A command that makes a result first.
+const WRITES: &str = "sh -c 'mkdir so-far; echo 1 >so-far/epoch; echo up; exec sleep 4242'";
+
+pub async fn ctrl_c_stops_the_command_and_a_second_returns_at_once(lab: &mut Lab) {
+    let run = lab.up("ada", &format!("plain --output so-far -- {WRITES}")).await;
+    run.program.signal(Signal::SIGINT);
+    run.ends(&[143], "the hat was taken off").await;
+    lab.admin("rm so-far/epoch");
+    let run = lab.up("ada", &format!("plain -- {STUBBORN}")).await;
+    run.program.signal(Signal::SIGINT);
+    run.prints("asked").await;
+    run.program.signal(Signal::SIGINT);
+    run.ends(&[130], "interrupted").await;
+}
+
+pub async fn term_revocation_and_probation_end_the_run(lab: &mut Lab) {
+    // The hat is renewed, and the run is not.
+    let brief = lab.up("ada", &format!("brief --output so-far -- {WRITES}")).await;
+    for (verdict, cause) in [("revoke", "the hat was revoked"), ("probation", "put on probation")] {
+        let run = lab.up("ada", &format!("nvidia -- {WAITS}")).await;
+        lab.expect("bob", &format!("hatrack verdict {} {verdict} --reason harmful", run.name), 0, &[]);
+        run.ends(&[143], cause).await;
+    }
+    brief.ends(&[143], "the term of the hat has ended").await;
+    assert_eq!(fs::read_to_string(lab.file("project/so-far/epoch")).unwrap(), "1\n");
+}
+
+pub async fn drain_memory_and_a_missing_program_are_named(lab: &mut Lab) {
+    let run = lab.up("ada", &format!("nvidia -- {WAITS}")).await;
+    lab.admin("kubectl drain node-1 --force --delete-emptydir-data --pod-selector society.zeta.io/run; kubectl uncordon node-1");
+    run.ends(&[1, 143], "its pod was evicted").await;
+    let hungry =
+        "hatrack run plain --no-files --size tiny -- sh -c 'sleep 2; exec awk \"BEGIN { s = 1; while (1) s = s s }\"'";
+    lab.expect("ada", hungry, 137, &["ran out of memory"]);
+    lab.expect("ada", "hatrack run plain --no-files -- trainn", 128, &["could not start", "trainn"]);
+}
+
+pub async fn missing_image_full_node_and_cut_upload_take_the_hat_off(lab: &mut Lab) {
+    let [image, full] = ["--image nowhere", "--size huge"]
+        .map(|option| lab.begin("ada", &format!("hasty --no-files {option} -- true")));
+    let files = json!({"sha256": "0".repeat(64), "bytes": 4096});
+    let id = lab.admin("kubectl get hatpolicy default -o 'jsonpath={.spec.identities[?(@.user==\"ada\")].spiffeID}'");
+    let run = json!({"image": hatrack_testbed::Cluster::BUSYBOX, "size": "small", "command": ["sleep", "4242"], "files": files});
+    let binding = json!({"apiVersion": "society.zeta.io/v1alpha1", "kind": "HatBinding", "metadata": {"name": "cut"},
+        "spec": {"hat": "plain", "wearer": {"spiffeID": id}, "run": run}});
+    lab.expect("ada", &format!("echo '{binding}' | kubectl create --validate=false -f -"), 0, &[]);
+    let objects = lab.objects("cut").await;
+    let receiving = format!("kubectl get pods {objects} -o 'jsonpath={{..initContainerStatuses[0].state.running}}'");
+    lab.until("admin", &receiving, |state| !state.is_empty()).await;
+    lab.admin(&format!(
+        "head -c 512 /dev/zero | kubectl attach -i -n society-runs -c files $(kubectl get pods {objects} -o name)"
+    ));
+    lab.expect("ada", "hatrack logs -f cut", 1, &["its files did not arrive: the archive is cut off"]);
+    let name = image.name.clone();
+    image.ends(&[1], "localhost/nowhere").await;
+    full.ends(&[1], "has not started within 12 s: 0/1 nodes are available: 1 Insufficient cpu").await;
+    lab.is_clean().await;
+    lab.expect("ada", &format!("hatrack logs -f {name}"), 1, &["localhost/nowhere"]);
+}
