@@ -1,6 +1,7 @@
 # One program of the Cargo workspace. The vendored libusb needs only the C compiler of the standard environment.
 {
   autoAddDriverRunpath,
+  gitMinimal,
   installShellFiles,
   lib,
   rustPlatform,
@@ -77,8 +78,11 @@ rustPlatform.buildRustPackage {
 
   # Tests that need an API server run only in `make test`, because a build has no network to fetch one.
   checkType = "debug";
-  # `script` gives a test its terminal.
-  nativeCheckInputs = [ util-linux ];
+  # `script` gives a test its terminal, and another makes a repository.
+  nativeCheckInputs = [
+    gitMinimal
+    util-linux
+  ];
   cargoTestFlags = [
     "--package"
     crate

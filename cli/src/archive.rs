@@ -69,29 +69,27 @@ mod tests {
 
     #[test]
     fn what_git_ignores_is_left_out_and_named() {
-        let files = [
-            (".gitignore", "data/\n*.log\n"),
-            (".git/HEAD", ""),
-            ("a.py", ""),
-            ("data/x", ""),
-            ("data/y", ""),
-            ("s/b.log", ""),
-        ];
-        let folder = folder(&files);
-        let chosen = |include: &[PathBuf]| {
-            let found = select::of_project(folder.path(), include, u64::MAX).unwrap();
-            (
-                found.paths.iter().map(|path| path.display().to_string()).collect::<Vec<_>>().join(" "),
-                found.left_out.join(" "),
-            )
-        };
-        assert_eq!(chosen(&[]), (".gitignore a.py s".to_owned(), "data/ s/b.log".to_owned()));
-        assert_eq!(
-            chosen(&["data/x".into()]),
-            (".gitignore a.py data data/x s".to_owned(), "data/y s/b.log".to_owned())
+        let folder = folder(
+            &[".gitignore", "a.py", "data/x", "data/y", "out/old", "s/b.log", "t/kept.log"]
+                .map(|name| (name, "data/\n*.log\n")),
         );
-        assert!(select::of_project(folder.path(), &["nowhere".into()], u64::MAX).is_err());
-        assert!(select::of_project(folder.path(), &[], 1024).err().unwrap().to_string().contains("limit"));
+        let git = std::process::Command::new("sh")
+            .args(["-ec", "git init -q; git add -f t/kept.log"])
+            .current_dir(&folder)
+            .status();
+        assert!(git.unwrap().success());
+        let chosen = |include: &[PathBuf], output: Option<&str>| {
+            let found = select::of_project(folder.path(), include, output.map(Path::new), u64::MAX).unwrap();
+            let paths: Vec<String> = found.paths.iter().map(|path| path.display().to_string()).collect();
+            format!("{}; {}", paths.join(" "), found.left_out.join(" "))
+        };
+        assert_eq!(chosen(&[], None), ".gitignore a.py out out/old t t/kept.log; data/ s/");
+        assert_eq!(
+            chosen(&["data/x".into()], Some("out")),
+            ".gitignore a.py data data/x out t t/kept.log; s/ data/y out/old"
+        );
+        assert!(select::of_project(folder.path(), &["nowhere".into()], None, u64::MAX).is_err());
+        assert!(select::of_project(folder.path(), &[], None, 1024).err().unwrap().to_string().contains("limit"));
     }
 
     #[test]

@@ -1,8 +1,11 @@
 //! Chooses the files of an archive. Paths are relative, and no link is followed.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsStr;
 use std::fs;
+use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use anyhow::Context;
 use ignore::WalkBuilder;
@@ -18,7 +21,7 @@ pub struct Selection {
     pub paths: BTreeSet<PathBuf>,
     /// Number of files and links.
     pub files: usize,
-    /// What git ignores, and sockets, pipes and devices. A folder ends with a slash.
+    /// What git ignores, empty folders, old results, sockets, pipes and devices. A folder ends with a slash.
     pub left_out: Vec<String>,
     /// Bytes in the archive by the first part of the path.
     sizes: BTreeMap<PathBuf, u64>,
@@ -32,32 +35,63 @@ pub fn all(root: &Path) -> anyhow::Result<BTreeSet<PathBuf>> {
     Ok(selection.paths)
 }
 
-/// What the ignore files of git leave of a folder, and the paths in `include`. It fails as soon as that is more than `limit` bytes.
-pub fn of_project(root: &Path, include: &[PathBuf], limit: u64) -> anyhow::Result<Selection> {
+/// The files of a folder that git does not ignore, and the paths in `include`. It fails as soon as that is more than `limit` bytes.
+///
+/// Old results in `output` stay here: they would come back, in the place of what has changed meanwhile.
+pub fn of_project(root: &Path, include: &[PathBuf], output: Option<&Path>, limit: u64) -> anyhow::Result<Selection> {
     // Outside a repository, the folder's own .gitignore counts, and none above it.
     let is_in_git = root.ancestors().any(|folder| folder.join(".git").exists());
     let (mut selection, mut walk) = (Selection::default(), WalkBuilder::new(root));
+    let results = output.map(|output| root.join(output));
     walk.hidden(false).ignore(false).require_git(is_in_git).parents(is_in_git);
-    selection.add(root, walk.filter_entry(|entry| entry.file_name() != ".git"), limit)?;
+    walk.filter_entry(move |entry| entry.file_name() != ".git" && Some(entry.path()) != results.as_deref());
+    selection.add(root, &walk, limit)?;
+    for path in tracked(root).into_iter().filter(|path| output.is_none_or(|output| !path.starts_with(output))) {
+        if !selection.paths.contains(&path)
+            && !is_behind_link(root, &path)
+            && root.join(&path).is_file()
+            && !root.join(&path).is_symlink()
+        {
+            selection.add(root, WalkBuilder::new(root.join(path)).standard_filters(false), limit)?;
+        }
+    }
+    // A clone has no empty folders, and must give the same digest. The command may expect that of its results.
+    selection.paths.retain(|path| !is_folder(&root.join(path)));
+    selection
+        .paths
+        .extend(output.filter(|output| is_folder(&root.join(output)) && !is_behind_link(root, output)).map(Into::into));
     for path in include {
         fs::symlink_metadata(root.join(path)).with_context(|| format!("failed to include `{}`", path.display()))?;
-        let parents = path.ancestors().skip(1).filter(|parent| !parent.as_os_str().is_empty());
-        for parent in parents {
-            anyhow::ensure!(
-                !root.join(parent).is_symlink(),
-                "failed to include `{}`: it is behind a link",
-                path.display()
-            );
-            selection.paths.insert(parent.to_owned());
-        }
+        anyhow::ensure!(!is_behind_link(root, path), "failed to include `{}`: it is behind a link", path.display());
         if root.join(path).is_symlink() {
             selection.paths.insert(path.clone());
         } else {
             selection.add(root, WalkBuilder::new(root.join(path)).standard_filters(false), limit)?;
         }
     }
+    let folders: BTreeSet<PathBuf> = selection.paths.iter().flat_map(|path| parents(path)).map(Into::into).collect();
+    selection.paths.extend(folders);
     selection.left_out = selection.missing(root)?;
     Ok(selection)
+}
+
+/// The files in git's index, to which no ignore rule applies. Without git there are none, and they are named as left out.
+fn tracked(root: &Path) -> Vec<PathBuf> {
+    let listed = Command::new("git").args(["ls-files", "-z", "--recurse-submodules"]).current_dir(root).output();
+    let listed = listed.map(|output| output.stdout).unwrap_or_default();
+    listed.split(|byte| *byte == 0).filter(|name| !name.is_empty()).map(|name| OsStr::from_bytes(name).into()).collect()
+}
+
+fn parents(path: &Path) -> impl Iterator<Item = &Path> {
+    path.ancestors().skip(1).filter(|parent| !parent.as_os_str().is_empty())
+}
+
+fn is_behind_link(root: &Path, path: &Path) -> bool {
+    parents(path).any(|parent| root.join(parent).is_symlink())
+}
+
+fn is_folder(path: &Path) -> bool {
+    fs::symlink_metadata(path).is_ok_and(|found| found.is_dir())
 }
 
 impl Selection {
@@ -94,7 +128,7 @@ impl Selection {
 
     /// The entries of the chosen folders that were not chosen.
     fn missing(&self, root: &Path) -> anyhow::Result<Vec<String>> {
-        let is_folder = |path: &Path| fs::symlink_metadata(root.join(path)).is_ok_and(|found| found.is_dir());
+        let is_folder = |path: &Path| is_folder(&root.join(path));
         let mut missing = BTreeSet::new();
         for folder in self.paths.iter().map(PathBuf::as_path).filter(|path| is_folder(path)).chain([Path::new("")]) {
             for entry in

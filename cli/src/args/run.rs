@@ -12,7 +12,7 @@ use super::wear::RequestOptions;
 /// Run a command in the cluster, on the devices of a hat.
 ///
 /// Requests the hat, sends the files of this folder that git does not ignore, runs the command in a container, shows its output, and takes
-/// the hat off. Ctrl-C stops the command. The exit code is that of the command, or 1 if it never started. The last line on stderr says why the
+/// the hat off. Ctrl-C stops the command. The exit code is that of the command, and 0 only if all went well. The last line on stderr says why the
 /// run has ended.
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -68,9 +68,9 @@ pub struct Run {
     #[arg(short, long, conflicts_with_all = ["output", "port", "tty"])]
     pub detach: bool,
 
-    /// Only print what would run, with the digest of the files
-    #[arg(long)]
-    pub dry_run: bool,
+    /// Only print what would run, with the digest of the files and all that is left out
+    #[arg(long = "dry-run")]
+    pub only_prints: bool,
 
     #[command(flatten)]
     pub cluster: ClusterOptions,

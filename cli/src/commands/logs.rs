@@ -1,5 +1,6 @@
 //! `hatrack logs`: the output of a run.
 
+use hatrack_api::hat_binding::Phase;
 use hatrack_api::run::container;
 use hatrack_api::{HatBinding, HatSwap};
 use kube::ResourceExt;
@@ -32,8 +33,12 @@ pub async fn run(options: &Logs, printer: &Printer) -> anyhow::Result<Exit> {
     let mut state = job.look().await?;
     if let Some(binding) = binding.filter(|binding| !state.has_job && !bindings::phase(binding).is_ended()) {
         if !options.follow {
-            printer.no(&format!("{name} has not started, or is not yours: {}", bindings::phase(&binding)));
-            printer.hint(&format!("`hatrack why -n {namespace} {name}` says more{}", waits(&binding)));
+            printer.no(&match bindings::phase(&binding) {
+                Phase::Active => {
+                    format!("{name} has no output for you: only its wearer may read it, once it has started")
+                }
+                _ => format!("{name} has not started: {}", bindings::why(&binding, clock::now())),
+            });
             return Ok(Exit::No);
         }
         if let Some(code) = until_begun(&cluster, &binding, &job).await? {
@@ -51,10 +56,11 @@ pub async fn run(options: &Logs, printer: &Printer) -> anyhow::Result<Exit> {
         let mut signals = Signals::open()?;
         let followed = async {
             let state = job.until(|state| state.has_started(container::COMMAND) || state.cause.is_some()).await?;
-            Ok(job.with_cause(log::follow(&job, state).await?).await.conclude(printer))
+            Ok(job.with_cause(log::follow(&job, state).await?).await.conclude(true, printer))
         };
         return tokio::select! {
             exit = followed => exit,
+            () = job.is_unread() => Ok(Exit::Success),
             code = signals.next() => Ok(Exit::Code(code)),
         };
     }
@@ -64,16 +70,11 @@ pub async fn run(options: &Logs, printer: &Printer) -> anyhow::Result<Exit> {
     }
     let exit = shown.map_or_else(|error| errors::report(&error, printer), |()| Exit::Success);
     if state.is_over() {
-        job.with_cause(state).await.conclude(printer);
+        job.with_cause(state).await.conclude(true, printer);
     } else {
-        printer.hint("the run goes on: `--follow` shows the rest");
+        printer.hint("the command has not ended yet: `--follow` shows the rest");
     }
     Ok(exit)
-}
-
-fn waits(binding: &HatBinding) -> String {
-    let why = bindings::why(binding, clock::now());
-    if why.is_empty() { why } else { format!(" ({why})") }
 }
 
 /// Waits for the hat, and then a while for the Job. Returns the exit code after a signal.

@@ -40,9 +40,9 @@ pub async fn run(options: &Run, printer: &Printer) -> anyhow::Result<Exit> {
     let (hat, mut request) = request::of(&cluster, &options.request, &IdentityOptions::default()).await?;
     let limits = hat.spec.run.as_ref().ok_or_else(|| no_runs(&hat))?;
     let mut run = spec::of(options, &request.hat, limits)?;
-    let upload = if options.no_files { None } else { Some(Upload::pack(&options.include, printer)?) };
+    let upload = if options.no_files { None } else { Some(Upload::pack(options, printer)?) };
     run.files = upload.as_ref().map(|upload| upload.files.clone());
-    if options.dry_run {
+    if options.only_prints {
         printer.data(&yaml(&run)?)?;
         return Ok(Exit::Success);
     }

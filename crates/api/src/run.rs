@@ -33,6 +33,9 @@ pub const STOP_SECONDS: i64 = 20;
 /// Maximum size of the archive of a run's files, in bytes.
 pub const MAX_FILES: i64 = 200 << 20;
 
+/// The beginning of [`annotation::CAUSE`] if the command has ended by itself.
+pub const COMMAND_ENDED: &str = "the command has ended";
+
 /// Names of the containers of a run.
 pub mod container {
     /// Receives the files, before the others start.
@@ -53,16 +56,12 @@ pub mod annotation {
     pub const CAUSE: &str = "society.zeta.io/cause";
 }
 
-const NAME_PREFIX: &str = "run-";
+/// What [`name_of`] puts before the UID.
+pub const NAME_PREFIX: &str = "run-";
 
 /// The name of the Job, claim, Role and RoleBinding of the binding with this UID.
 pub fn name_of(binding: &str) -> String {
     format!("{NAME_PREFIX}{binding}")
-}
-
-/// The UID of the binding in such a name.
-pub fn binding_of(name: &str) -> Option<&str> {
-    name.strip_prefix(NAME_PREFIX).filter(|uid| crate::cluster_node::is_label(uid))
 }
 
 /// What the wearers of a hat may run.
@@ -105,7 +104,7 @@ impl RunLimits {
             None => entry == image,
             // With a path after it, a colon is that of a registry's port.
             Some(prefix) => image.strip_prefix(prefix).is_some_and(|rest| {
-                !rest.is_empty() && !rest.contains("..") && !(prefix.ends_with(':') && rest.contains('/'))
+                !(rest.is_empty() || rest.contains("..") || (prefix.ends_with(':') && rest.contains('/')))
             }),
         })
     }
@@ -234,11 +233,5 @@ mod tests {
         }
         assert_eq!(some.default_image(), Some("example.org/torch:2"));
         assert!(limits(&["*"]).allows("a/b:c") && limits(&["*"]).default_image().is_none());
-    }
-
-    #[test]
-    fn only_the_name_of_a_run_has_a_binding() {
-        assert_eq!(binding_of(&name_of("0a-1b")), Some("0a-1b"));
-        assert_eq!(["0a-1b", "run-", "run-../a"].map(binding_of), [None; 3]);
     }
 }

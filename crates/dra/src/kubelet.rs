@@ -7,6 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::Context;
+use hatrack_api::cluster_node::is_label;
 use hatrack_api::run::{self, CLAIMED, DRIVER};
 use hatrack_service::error::{reason, refusal};
 use http::{Request, Response};
@@ -94,7 +95,7 @@ struct Unprepared {
 impl Claim {
     /// The UID of the binding. Nothing else of a claim is trusted, and only the controller of runs writes in this namespace.
     fn binding(&self) -> Option<&str> {
-        run::binding_of(&self.name).filter(|_| self.namespace == run::NAMESPACE)
+        self.name.strip_prefix(run::NAME_PREFIX).filter(|uid| is_label(uid) && self.namespace == run::NAMESPACE)
     }
 }
 
@@ -200,5 +201,8 @@ mod tests {
             |namespace: &str| Claim { namespace: namespace.to_owned(), uid: String::new(), name: "run-0a".to_owned() };
         assert_eq!(claim(run::NAMESPACE).binding(), Some("0a"));
         assert_eq!(claim("default").binding(), None);
+        for name in ["0a", "run-", "run-../a"] {
+            assert_eq!(Claim { name: name.to_owned(), ..claim(run::NAMESPACE) }.binding(), None);
+        }
     }
 }

@@ -1,7 +1,7 @@
 //! Why a run waits, and why it has ended. It has no I/O.
 
 use hatrack_api::health::{self, Reason};
-use hatrack_api::run::container;
+use hatrack_api::run::{COMMAND_ENDED, container};
 use hatrack_api::{HatBinding, HatSwapSpec};
 use hatrack_hats::lifecycle::Cause;
 use k8s_openapi::api::batch::v1::Job;
@@ -95,7 +95,7 @@ fn of_command(end: &ContainerStateTerminated, binding: Option<&HatBinding>) -> S
         _ if (SIGNALLED + 1..=SIGNALLED + MAX_SIGNAL).contains(&end.exit_code) => {
             format!("the command was ended by signal {}", end.exit_code - SIGNALLED)
         }
-        _ => "the command has ended".to_owned(),
+        _ => COMMAND_ENDED.to_owned(),
     };
     // A machine that is cut off stops the command by itself, and one whose device is gone makes it fail.
     let mut conditions =

@@ -61,14 +61,14 @@ pub async fn reconcile(requests: &Requests, name: &str) -> Result<Duration, ApiE
     let pod = requests.list::<Pod>(&own).await?.pop();
     let binding = requests.binding(&origin.namespace, &origin.name, &origin.uid).await?;
     let binding = binding.map(Decoded::or_rest).transpose().map_err(ApiError::Unreadable)?;
-    Run { requests, job, origin, binding, pod, now: Timestamp::now() }.tend().await
+    Box::pin(Run { requests, job, origin, binding, pod, now: Timestamp::now() }.tend()).await
 }
 
 impl Run<'_> {
     async fn tend(mut self) -> Result<Duration, ApiError> {
         let lost = self.loss_of_hat().await?;
         if self.note(annotation::CAUSE).is_none() {
-            let Some(cause) = lost.clone().or_else(|| self.own_end()) else { return self.go_on().await };
+            let Some(cause) = lost.clone().or_else(|| self.own_end()) else { return Box::pin(self.go_on()).await };
             let ended = json!({annotation::CAUSE: short(&cause), ENDED_AT: self.now});
             self.annotate(ended).await?;
             tracing::info!(namespace = self.origin.namespace, name = self.origin.name, cause, "a run has ended");

@@ -132,7 +132,7 @@ async fn stopped_leader_releases_its_lease() {
 async fn new_leader_with_stale_watches_lists_everything_first() {
     let cluster = breakable().await;
     for cooldown in [6, 30, 150] {
-        if takes_over_with_stale_watches(&cluster, cooldown).await {
+        if Box::pin(takes_over_with_stale_watches(&cluster, cooldown)).await {
             return;
         }
         cluster.forget_leader().await;

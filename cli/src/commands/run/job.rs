@@ -3,15 +3,16 @@
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
-use hatrack_api::run::{annotation, container};
+use hatrack_api::run::{COMMAND_ENDED, annotation, container};
 use k8s_openapi::api::core::v1::{ContainerState, ContainerStateTerminated, Pod};
 use kube::ResourceExt;
+use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::cluster::kubernetes::{Error, Kubernetes};
 use crate::errors;
 use crate::exit::Exit;
-use crate::output::{Printer, style};
+use crate::output::{OutputError, Printer, style};
 use crate::view::age;
 
 /// Limits of the time between two looks. It grows with the wait.
@@ -63,7 +64,7 @@ impl State {
     }
 
     /// Prints the last line.
-    pub fn conclude(&self, printer: &Printer) -> Exit {
+    pub fn conclude(&self, has_results: bool, printer: &Printer) -> Exit {
         let cause = self.cause.as_deref().unwrap_or("the controller of runs has not said why");
         let Some(end) = self.end_of(container::COMMAND) else {
             printer.no(&format!("the run has ended: {cause}"));
@@ -71,13 +72,21 @@ impl State {
         };
         let times = end.started_at.as_ref().zip(end.finished_at.as_ref()).filter(|(start, _)| start.0.as_second() > 0);
         let time = times.map(|(start, end)| format!(" after {}", age::between(start.0, end.0))).unwrap_or_default();
-        let text = format!("ended with {}{time}: {cause}", end.exit_code);
-        if end.exit_code == 0 {
-            printer.ok(&text)
+        let lack = if has_results { "" } else { ", without all its results" };
+        let text = format!("ended with {}{time}{lack}: {cause}", end.exit_code);
+        // A command that handles SIGTERM can end with 0, and a workflow must not take that for the end of its work.
+        let exit = match end.exit_code {
+            0 if self.cause.as_ref().is_some_and(|cause| !cause.starts_with(COMMAND_ENDED)) => Exit::No,
+            0 if !has_results => Exit::Error,
+            0 => Exit::Success,
+            code => Exit::Code(code.try_into().unwrap_or(u8::MAX)),
+        };
+        if exit == Exit::Success {
+            printer.ok(&text);
         } else {
-            printer.no(&text)
+            printer.no(&text);
         }
-        Exit::Code(end.exit_code.try_into().unwrap_or(u8::MAX))
+        exit
     }
 }
 
@@ -86,23 +95,24 @@ pub struct Job<'a> {
     pub printer: &'a Printer,
     /// UID of the binding.
     binding: String,
-    had_job: Cell<bool>,
+    was_seen: Cell<bool>,
     refused_since: Cell<Option<Instant>>,
     is_unreachable: Cell<bool>,
     last_wait: RefCell<String>,
+    closed: Notify,
 }
 
 impl<'a> Job<'a> {
     pub fn new(kubernetes: &'a Kubernetes, binding: String, printer: &'a Printer) -> Self {
-        let (had_job, refused_since, is_unreachable, last_wait) = Default::default();
-        Self { kubernetes, printer, binding, had_job, refused_since, is_unreachable, last_wait }
+        let (was_seen, refused_since, is_unreachable, last_wait, closed) = Default::default();
+        Self { kubernetes, printer, binding, was_seen, refused_since, is_unreachable, last_wait, closed }
     }
 
     /// Also says why the command has not started, if that is new.
     pub async fn look(&self) -> Result<State, Error> {
         let job = match self.kubernetes.job_of_run(&self.binding).await {
             // The wearer's role comes and goes with the Job. But an API server that has just started also knows no role.
-            Err(error) if error.lacks_role() && self.had_job.get() => {
+            Err(error) if error.lacks_role() && self.was_seen.get() => {
                 let since = self.refused_since.get().unwrap_or_else(Instant::now);
                 self.refused_since.set(Some(since));
                 if since.elapsed() < REFUSAL_TIMEOUT {
@@ -114,10 +124,10 @@ impl<'a> Job<'a> {
             found => found?,
         };
         let Some(job) = job else {
-            let cause = self.had_job.get().then(|| "its Job was deleted".to_owned());
+            let cause = self.was_seen.get().then(|| "its Job was deleted".to_owned());
             return Ok(State { cause, ..State::default() });
         };
-        self.had_job.set(true);
+        self.was_seen.set(true);
         self.refused_since.set(None);
         let note = |name| job.annotations().get(name).cloned();
         let pod = match note(annotation::POD) {
@@ -167,6 +177,20 @@ impl<'a> Job<'a> {
             Ok(Ok(newer)) => State { cause: newer.cause, ..state },
             _ => state,
         }
+    }
+
+    /// Shows output of the command. It is dropped after the reader has closed the pipe.
+    pub async fn relay(&self, output: &[u8]) -> Result<(), OutputError> {
+        match self.printer.relay(output).await {
+            Err(error) if error.is_closed_pipe() => self.closed.notify_one(),
+            relayed => relayed?,
+        }
+        Ok(())
+    }
+
+    /// Waits until the reader has closed the pipe, as `head` does.
+    pub async fn is_unread(&self) {
+        self.closed.notified().await;
     }
 
     pub fn say(&self, text: &str) {

@@ -117,7 +117,7 @@ pub async fn show(job: &Job<'_>, pod: &str, cursor: &mut Cursor, follow: bool) -
         if std::mem::take(&mut cursor.has_gap) {
             job.printer.note("lines may be missing here: the node keeps only the newest part of the output");
         }
-        job.printer.relay(&output).await?;
+        job.relay(&output).await?;
     }
 }
 

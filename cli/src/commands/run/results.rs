@@ -26,7 +26,7 @@ const SILENCE: Duration = Duration::from_secs(30);
 /// Limits of the pause between two attempts. A short command can end before its results are served.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(16));
 
-/// Fetches a folder or file as it is now. One that does not exist is no error, because a command may fail before it makes it.
+/// Fetches a folder or file as it is now.
 ///
 /// The pod has the only copy, so this tries for as long as the pod is there. The controller limits that to an hour after the command.
 pub async fn fetch(job: &Job<'_>, pod: &str, path: &Path) -> anyhow::Result<()> {
@@ -37,12 +37,13 @@ pub async fn fetch(job: &Job<'_>, pod: &str, path: &Path) -> anyhow::Result<()> 
             Err(error) => error.context(format!("failed to copy `{name}` back")),
         };
         if job.look().await.is_ok_and(|state| !state.serves_results()) {
-            let error = CommandError::failed(format!("failed to copy `{name}` back: the pod has ended with the hat"));
-            return Err(error.with_hint("files in the hat's volume outlast a run").into());
+            let message = format!("the pod has ended with the hat: what was not copied of `{name}` before is lost");
+            return Err(CommandError::failed(message).with_hint("a hat with `run.volume` keeps /data").into());
         }
         if pause == PAUSE.0 * 8 {
             errors::report(&error, job.printer);
-            job.printer.note("trying again; Ctrl-C gives the results up");
+            job.printer
+                .note("trying again for up to an hour, so that you can mend the cause; Ctrl-C gives the results up");
         }
         sleep(pause).await;
         pause = (pause * 2).min(PAUSE.1);
@@ -53,7 +54,7 @@ pub async fn fetch(job: &Job<'_>, pod: &str, path: &Path) -> anyhow::Result<()> 
                 if links.is_empty() { String::new() } else { format!("; links are left out: {}", runs::some(&links)) };
             job.say(&format!("copied `{name}`: {}{links}", runs::files(files, bytes)));
         }
-        None => job.printer.note(&format!("`{name}` is not copied back: the command has made no such folder")),
+        None => anyhow::bail!("the command has made no `{name}` to copy back"),
     }
     Ok(())
 }

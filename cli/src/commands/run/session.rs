@@ -76,10 +76,7 @@ impl Session<'_> {
                 .note(&format!("the hat may still be worn: `hatrack release {}` takes it off", self.arguments()));
         }
         Ok(match outcome? {
-            Outcome::Ended(state) => match state.conclude(self.printer) {
-                Exit::Code(0) if !is_complete.get() => Exit::Error,
-                exit => exit,
-            },
+            Outcome::Ended(state) => state.conclude(is_complete.get(), self.printer),
             Outcome::Refused(reason) => {
                 self.printer.no(&reason);
                 Exit::No
@@ -154,8 +151,11 @@ impl Session<'_> {
             _ = fetched.map_err(|error| errors::report(&error, self.printer));
         };
         let output = async {
-            let state =
-                if self.options.tty { terminal::attach(job, state).await } else { log::follow(job, state).await };
+            let state = if self.options.tty {
+                Box::pin(terminal::attach(job, state)).await
+            } else {
+                log::follow(job, state).await
+            };
             anyhow::Ok(job.with_cause(state?).await)
         };
         tokio::pin!(output);
@@ -176,21 +176,22 @@ impl Session<'_> {
             reason
         };
         let first = tokio::select! {
-            state = &mut output => Ok(state?),
-            code = signals.next() => Err(code),
+            state = &mut output => Some(state?),
+            _ = signals.next() => None,
+            () = job.is_unread() => None,
             reason = cut_off => return Ok(Outcome::Refused(reason)),
             never = before_term_ends => never,
             never = ports.serve(job, &pod) => match never {},
         };
-        if first.is_err() {
+        if first.is_none() {
             let copies = if self.options.output.is_some() { "copying the results so far, then " } else { "" };
-            job.say(&format!("{copies}stopping the command; another Ctrl-C returns at once"));
+            job.say(&format!("{copies}stopping the command; Ctrl-C now returns at once"));
         }
         let last = async {
             if let Some(folder) = &self.options.output {
                 fetch(folder).await;
             }
-            if let Ok(state) = first {
+            if let Some(state) = first {
                 return Ok(Outcome::Ended(state.into()));
             }
             release::take_off(self.cluster, self.binding, self.printer).await?;

@@ -58,7 +58,7 @@ pub async fn attach(job: &Job<'_>, mut state: State) -> anyhow::Result<State> {
                 tokio::select! {
                     relayed = relay(job, process, &mut stdin) => relayed?,
                     // Its machine may be cut off.
-                    _ = async { _ = job.until(|state| state.cause.is_some()).await; sleep(3 * TIMEOUT).await } => {}
+                    () = async { _ = job.until(|state| state.cause.is_some()).await; sleep(3 * TIMEOUT).await } => {}
                 }
             }
             Ok(Err(error)) if !job.until(|_| true).await?.is_over() => _ = errors::report(&error.into(), job.printer),
@@ -104,7 +104,7 @@ async fn relay(job: &Job<'_>, mut process: AttachedProcess, stdin: &mut Stdin) -
         loop {
             tokio::select! {
                 biased;
-                Ok(length @ 1..) = screen.read(&mut shown) => job.printer.relay(&shown[..length]).await?,
+                Ok(length @ 1..) = screen.read(&mut shown) => job.relay(&shown[..length]).await?,
                 _ = &mut status => return Ok(()),
             }
         }

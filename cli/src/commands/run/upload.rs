@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::fs::File;
 use std::io::{BufWriter, Read, Seek};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context;
@@ -12,6 +12,7 @@ use tokio::time::sleep;
 
 use super::job::{Job, State};
 use crate::archive::{Digested, pack, select};
+use crate::args::Run;
 use crate::errors::{self, CommandError};
 use crate::output::{Printer, style};
 use crate::view::{amount, runs};
@@ -28,7 +29,7 @@ pub struct Upload {
 }
 
 impl Upload {
-    pub fn pack(include: &[PathBuf], printer: &Printer) -> anyhow::Result<Self> {
+    pub fn pack(options: &Run, printer: &Printer) -> anyhow::Result<Self> {
         let root = std::env::current_dir().context("failed to find the current folder")?;
         if root == Path::new("/")
             || std::env::home_dir().and_then(|home| home.canonicalize().ok()).is_some_and(|home| home == root)
@@ -36,7 +37,8 @@ impl Upload {
             let message = format!("`hatrack run` would send all of {}, with any keys in it", root.display());
             return Err(CommandError::refused(message, "go to the folder of your project, or use `--no-files`").into());
         }
-        let selection = select::of_project(&root, include, MAX_FILES.unsigned_abs())?;
+        let selection =
+            select::of_project(&root, &options.include, options.output.as_deref(), MAX_FILES.unsigned_abs())?;
         let mut archive = tempfile::tempfile().context("failed to create the archive in TMPDIR")?;
         pack(&root, &selection.paths, BufWriter::with_capacity(1 << 16, &archive))?;
         let bytes = archive.stream_position()?;
@@ -45,10 +47,11 @@ impl Upload {
         }
         archive.rewind()?;
         let files = Files { sha256: Digested::new(&archive).finish()?, bytes: bytes.try_into()? };
-        let left_out = match runs::some(&selection.left_out) {
-            names if names.is_empty() => names,
-            names => format!("; left out, unless you `--include` them: {names}"),
-        };
+        let left_out =
+            match if options.only_prints { selection.left_out.join(", ") } else { runs::some(&selection.left_out) } {
+                names if names.is_empty() => names,
+                names => format!("; left out, unless you `--include` them: {names}"),
+            };
         printer.labelled(style::HINT, "run:", &format!("{}{left_out}", runs::files(selection.files, bytes)));
         Ok(Self { files, archive })
     }

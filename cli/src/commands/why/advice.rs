@@ -10,6 +10,7 @@ use hatrack_hats::explain::Misfit;
 use hatrack_hats::placement::{NodeFit, needs};
 use hatrack_hats::requirements::{HAS_TUNNEL, TAKES_RUNS};
 use hatrack_hats::throttles::{Held, Rule};
+use hatrack_hats::world::NodeView;
 use hatrack_hats::{World, health, umwelts};
 use kube::ResourceExt;
 
@@ -151,7 +152,7 @@ impl Advisor<'_> {
         let requests =
             hat.and_then(|hat| hat.spec.requirements.as_ref()).map(|needs| &needs.devices[..]).unwrap_or_default();
         let has_devices = |name: &str| {
-            let devices = self.world.node(name).map(|node| node.devices()).unwrap_or_default();
+            let devices = self.world.node(name).map(NodeView::devices).unwrap_or_default();
             requests.iter().all(|request| devices.iter().any(|device| device.class == request.class))
         };
         self.nodes

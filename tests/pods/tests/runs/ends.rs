@@ -15,6 +15,10 @@ pub async fn ctrl_c_stops_the_command_and_a_second_returns_at_once(lab: &mut Lab
     run.program.signal(Signal::SIGINT);
     run.ends(&[143], "the hat was taken off").await;
     lab.admin("rm so-far/epoch");
+    let polite = "sh -c 'trap \"exit 0\" TERM; echo 1 >so-far; while echo up; do sleep 0.1; done'";
+    let line = format!("rmdir so-far; hatrack run plain --no-files --output so-far -- {polite} | head -1");
+    lab.expect("ada", &line, 1, &["no: ended with 0", "the hat was taken off"]);
+    lab.admin("rm so-far");
     let run = lab.up("ada", &format!("plain -- {STUBBORN}")).await;
     run.program.signal(Signal::SIGINT);
     run.prints("asked").await;

@@ -29,8 +29,8 @@ pub async fn files_go_there_and_results_come_back(lab: &mut Lab) {
     lab.expect(
         "ada",
         "hatrack run plain --no-files --output none -- true",
-        0,
-        &["made no such folder", "ok: ended with 0"],
+        2,
+        &["made no `none`", "without all its results"],
     );
     lab.expect(
         "ada",
