@@ -53,7 +53,7 @@ async fn first_lines(table: &mut Table, lab: &RunCluster) -> Result<()> {
         let mut next = Running::start(lab, "ada", &run)?;
         next.prints("run: waiting for gpu: 0/1").await?;
         next.began = Instant::now();
-        let (_, time) = tokio::try_join!(first.interrupt(), next.prints("up"))?;
+        let ((), time) = tokio::try_join!(first.interrupt(), next.prints("up"))?;
         times[2].push(time);
         next.interrupt().await?;
         is_free(lab).await;
