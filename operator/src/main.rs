@@ -43,6 +43,7 @@ mod client;
 mod clock;
 mod config;
 mod context;
+mod controller;
 mod decide;
 mod enroll;
 mod events;
@@ -75,8 +76,8 @@ use crate::config::{Config, ConfigError};
 fn main() -> ExitCode {
     let result = match Arguments::parse().command {
         Command::Run(run) => start(*run),
-        Command::Workloads(options) => workloads::run(*options),
-        Command::Runs(options) => runs::run(*options),
+        Command::Workloads(options) => workloads::run(&options),
+        Command::Runs(options) => runs::run(&options),
         Command::Check { file } => check(&file),
     };
     program::exit_code(result, |error| error.downcast_ref::<ConfigError>().map(ConfigError::hint))

@@ -21,11 +21,10 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::Context;
 use futures::StreamExt;
 use hatrack_api::{HatBinding, run};
 use hatrack_client::Decoded;
-use hatrack_service::log::{FailureLog, chain};
+use hatrack_service::log::chain;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::Pod;
 use kube::core::PartialObjectMeta;
@@ -40,7 +39,6 @@ use crate::arguments::Runs;
 use crate::client::client;
 use crate::config;
 use crate::metrics::Metrics;
-use crate::operator::Signals;
 
 /// Time until an object is reconciled again after an error.
 const RETRY: Duration = Duration::from_secs(3);
@@ -49,29 +47,20 @@ const RETRY: Duration = Duration::from_secs(3);
 const CONCURRENCY: u16 = 8;
 
 /// Runs until SIGTERM or SIGINT.
-pub fn run(options: Runs) -> anyhow::Result<ExitCode> {
-    options.log.init();
-    hatrack_client::install_tls()?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.context("failed to start the event loop")?.block_on(async {
-        let mut signals = Signals::new().context("failed to listen for signals")?;
-        tokio::select! {
-            () = signals.stop() => Ok(ExitCode::SUCCESS),
-            () = Box::pin(reconcile(options)) => anyhow::bail!("the watches have ended"),
-        }
-    })
+pub fn run(options: &Runs) -> anyhow::Result<ExitCode> {
+    crate::controller::run(&options.log, reconcile(options))
 }
 
-async fn reconcile(options: Runs) {
+async fn reconcile(options: &Runs) {
     type Metadata<K> = Api<Decoded<PartialObjectMeta<K>>>;
-    let api = config::Api { kubeconfig: options.kubeconfig, ..config::Api::default() };
+    let api = config::Api { kubeconfig: options.kubeconfig.clone(), ..config::Api::default() };
     let client = client(&api, Metrics::new().requests.clone());
     let requests = Arc::new(Requests { client: client.clone(), timeout: api.request_timeout.get() });
     let all = watcher::Config::default().timeout(api.watch_seconds());
     let ours = all.clone().labels(run::LABEL);
     let limits = controller::Config::default().concurrency(CONCURRENCY);
     let job_of = |binding: &str| ObjectRef::new(&run::name_of(binding)).within(run::NAMESPACE);
-    let helper_image = options.helper_image;
+    let helper_image = options.helper_image.clone();
 
     let bindings =
         Controller::new(Api::<Decoded<HatBinding>>::all(client.clone()), all.clone()).with_config(limits.clone()).run(
@@ -96,15 +85,8 @@ async fn reconcile(options: Runs) {
         );
 
     tracing::info!("reconciling runs");
-    let mut errors =
-        futures::stream::select(bindings.map(Result::err).boxed_local(), jobs.map(Result::err).boxed_local());
-    let mut failures = FailureLog::default();
-    while let Some(error) = errors.next().await {
-        if let Some(controller::Error::QueueError(error)) = error {
-            let error = ApiError::from(error);
-            failures.log("failed to watch the cluster", &error, hint(&error));
-        }
-    }
+    let errors = futures::stream::select(bindings.map(Result::err).boxed_local(), jobs.map(Result::err).boxed_local());
+    crate::controller::drive(errors, hint).await;
 }
 
 /// The operator's hints are about its own credentials and manifests.

@@ -10,11 +10,10 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::Context;
 use futures::StreamExt;
 use hatrack_api::{Agent, Memory};
 use hatrack_client::Decoded;
-use hatrack_service::log::{FailureLog, chain};
+use hatrack_service::log::chain;
 use hatrack_society::MANAGED_BY;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
@@ -30,7 +29,6 @@ use crate::arguments::Workloads;
 use crate::client::client;
 use crate::config;
 use crate::metrics::Metrics;
-use crate::operator::Signals;
 
 /// Time until an object is reconciled again without a change. A compost may have ended.
 const RESYNC: Duration = Duration::from_mins(10);
@@ -42,28 +40,19 @@ const RETRY: Duration = Duration::from_secs(15);
 const CONCURRENCY: u16 = 4;
 
 /// Runs until SIGTERM or SIGINT.
-pub fn run(options: Workloads) -> anyhow::Result<ExitCode> {
-    options.log.init();
-    hatrack_client::install_tls()?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.context("failed to start the event loop")?.block_on(async {
-        let mut signals = Signals::new().context("failed to listen for signals")?;
-        tokio::select! {
-            () = signals.stop() => Ok(ExitCode::SUCCESS),
-            () = Box::pin(reconcile(options)) => anyhow::bail!("the watches have ended"),
-        }
-    })
+pub fn run(options: &Workloads) -> anyhow::Result<ExitCode> {
+    crate::controller::run(&options.log, reconcile(options))
 }
 
 /// The watches of Agents read only metadata, so one whose template cannot be parsed fails alone.
-async fn reconcile(options: Workloads) {
+async fn reconcile(options: &Workloads) {
     type Metadata<K> = Api<Decoded<PartialObjectMeta<K>>>;
-    let api = config::Api { kubeconfig: options.kubeconfig, ..config::Api::default() };
+    let api = config::Api { kubeconfig: options.kubeconfig.clone(), ..config::Api::default() };
     let client = client(&api, Metrics::new().requests.clone());
     let writer = Arc::new(Writer {
         client: client.clone(),
         timeout: api.request_timeout.get(),
-        probe_image: options.probe_image,
+        probe_image: options.probe_image.clone(),
     });
     let all = watcher::Config::default().timeout(api.watch_seconds());
     let ours = all.clone().labels(&format!("{}={}", MANAGED_BY.0, MANAGED_BY.1));
@@ -106,15 +95,9 @@ async fn reconcile(options: Workloads) {
         );
 
     tracing::info!("reconciling agents and memories");
-    let mut errors =
+    let errors =
         futures::stream::select(agents.map(Result::err).boxed_local(), memories.map(Result::err).boxed_local());
-    let mut failures = FailureLog::default();
-    while let Some(error) = errors.next().await {
-        if let Some(controller::Error::QueueError(error)) = error {
-            let error = ApiError::from(error);
-            failures.log("failed to watch the cluster", &error, hint(&error));
-        }
-    }
+    crate::controller::drive(errors, hint).await;
 }
 
 /// The operator's hints are about its own credentials and manifests.
