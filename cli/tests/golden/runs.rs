@@ -8,7 +8,7 @@ use crate::golden::society::{self, hat, policy};
 use crate::golden::transcript::Session;
 
 /// A request for a run waits, because its node has no plugin.
-fn lab() -> Session {
+pub fn lab() -> Session {
     let mut session = Session::new();
     let limits = json!({"images": ["example.org/ml/*"], "sizes": [{"name": "small", "cpu": 8, "memory": "32Gi"}], "volume": "training"});
     let trainer =

@@ -3,8 +3,8 @@
 use std::io::{BufRead, BufReader, Read, Write};
 use std::process::{Child, Command, Stdio};
 
-use crate::golden::samples;
 use crate::golden::transcript::Session;
+use crate::golden::{runs, samples};
 
 const HATRACK: &str = env!("CARGO_BIN_EXE_hatrack");
 
@@ -70,4 +70,16 @@ fn a_pipe_gets_a_summary_and_a_line_for_each_change() {
     assert!(change.ends_with("  gpu-1  Ready -> Ready,Cordoned"), "{change}");
     process.kill().unwrap();
     process.wait().unwrap();
+}
+
+#[test]
+fn the_command_of_a_run_is_on_the_screen() {
+    let session = runs::lab();
+    let line = format!("stty cols 200 rows 50; exec timeout --foreground 180 {HATRACK} top --cluster lab");
+    let mut process = start(&session, "script", &["-qec", &line, "/dev/null"]);
+    let mut screen = process.stdout.take().unwrap();
+    read_until(&mut screen, "train.py");
+    process.stdin.as_mut().unwrap().write_all(b"q").unwrap();
+    screen.read_to_end(&mut Vec::new()).unwrap();
+    assert!(process.wait().unwrap().success());
 }
