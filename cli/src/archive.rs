@@ -1,5 +1,6 @@
 //! The tar archives in which files go to a run, and results come back. All of them stream.
 
+pub mod dockerignore;
 mod pack;
 pub mod select;
 mod unpack;
@@ -9,7 +10,7 @@ use std::io::{self, Read};
 
 use ring::digest::{Context, SHA256};
 
-pub use self::pack::pack;
+pub use self::pack::{Modes, Packer, pack};
 pub use self::unpack::{Target, Unpacked, unpack};
 
 /// Computes the SHA-256 of what is read through it.
@@ -105,6 +106,28 @@ mod tests {
         assert_eq!(unpack(&archive[..], work.path(), Target::Pod).unwrap().files, 2);
         assert_eq!(fs::read_to_string(work.path().join("link")).unwrap(), "text");
         assert_eq!(fs::metadata(work.path().join("run")).unwrap().permissions().mode() & 0o777, 0o777);
+    }
+
+    #[test]
+    fn a_context_follows_its_rules_and_keeps_its_modes() {
+        let folder = folder(&["a.log", "d/a", "d/e/keep", "d/f/x", "key", ".git/x"].map(|name| (name, "text")));
+        fs::create_dir(folder.path().join("empty")).unwrap();
+        for (name, mode) in [("key", 0o400), ("empty", 0o1750)] {
+            fs::set_permissions(folder.path().join(name), fs::Permissions::from_mode(mode)).unwrap();
+        }
+        let rules = dockerignore::Rules::parse("*.log\nd\n!d/*/keep").unwrap();
+        let paths = select::of_context(folder.path(), &rules, u64::MAX).unwrap().paths;
+        let names: Vec<String> = paths.iter().map(|path| path.display().to_string()).collect();
+        assert_eq!(names.join(" "), ".git .git/x d d/e d/e/keep empty key");
+        let (mut archive, work) = (Vec::new(), TempDir::new().unwrap());
+        let mut packer = Packer::new(&mut archive, Modes::Kept);
+        packer.add_all(folder.path(), &paths, Path::new("in")).unwrap();
+        packer.finish().unwrap();
+        unpack(&archive[..], work.path(), Target::Runner).unwrap();
+        let mode = |name| fs::metadata(work.path().join(name)).unwrap().permissions().mode() & 0o7777;
+        assert_eq!([mode("in/key"), mode("in/empty")], [0o400, 0o1750]);
+        let error = select::of_context(folder.path(), &rules, 1024).err().unwrap();
+        assert!(crate::errors::text(&error).contains(".dockerignore"));
     }
 
     #[test]

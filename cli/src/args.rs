@@ -1,6 +1,7 @@
 //! Commands and options. `options` has the groups of options that several commands share, `values` the parsers of values.
 
 mod agents;
+mod build;
 mod devices;
 mod hats;
 mod history;
@@ -20,6 +21,7 @@ mod wear;
 use clap::{Parser, Subcommand, ValueEnum};
 
 pub use self::agents::{Agents, Probe, Signal, Signals};
+pub use self::build::Build;
 pub use self::devices::Devices;
 pub use self::hats::{Bindings, Cosign, Graph, Hats, IdentityOptions, Plan, Release, Schedule, Verdict, Why};
 pub use self::history::{History, HistoryFilter};
@@ -96,6 +98,7 @@ pub enum Command {
     Wear(Wear),
     Run(Run),
     Logs(Logs),
+    Build(Build),
     Adb(Adb),
     Release(Release),
     Cosign(Cosign),

@@ -3,6 +3,7 @@
 mod adb;
 mod agents;
 mod bindings;
+mod build;
 mod completions;
 mod cosign;
 mod devices;
@@ -71,6 +72,7 @@ pub fn run(command: Command, printer: &Printer) -> anyhow::Result<ExitCode> {
         Command::Wear(options) => block_on(wear::run(&options, printer)),
         Command::Run(options) => block_on_streams(run::run(&options, printer)),
         Command::Logs(options) => block_on_streams(logs::run(&options, printer)),
+        Command::Build(options) => block_on_streams(build::run(&options, printer)),
         Command::RunFiles(verb) => run_files::run(&verb),
         Command::Adb(options) => block_on(adb::run(&options, printer)),
         Command::Release(options) => block_on(release::run(&options, printer)),

@@ -71,13 +71,6 @@ impl Printer {
         Ok(stdout.flush()?)
     }
 
-    /// Writes the output of a user's command to stdout, as it is. Other tasks go on while the reader is slow.
-    pub async fn relay(&self, output: &[u8]) -> Result<(), OutputError> {
-        let mut stdout = tokio::io::stdout();
-        stdout.write_all(output).await?;
-        Ok(stdout.flush().await?)
-    }
-
     /// Writes data as JSON or YAML. Returns `false` if the format is neither.
     pub fn structured(&self, format: Format, data: &impl Serialize) -> anyhow::Result<bool> {
         let text = structured(format, data)?;
@@ -111,6 +104,12 @@ impl Printer {
     pub fn hint(&self, text: &str) {
         self.labelled(style::HINT, "hint:", text);
     }
+}
+
+/// Writes the output of a user's command as it is. Other tasks go on while the reader is slow.
+pub async fn relay(mut stream: impl AsyncWriteExt + Unpin, output: &[u8]) -> Result<(), OutputError> {
+    stream.write_all(output).await?;
+    Ok(stream.flush().await?)
 }
 
 /// Data as JSON or YAML. `None` if the format is neither.

@@ -168,6 +168,78 @@ spec:
                   run.
                 nullable: true
                 properties:
+                  build:
+                    description: >-
+                      The image to build from the files, in place of a command. The hat must have
+                      `run.build`.
+                    nullable: true
+                    properties:
+                      args:
+                        description: Build arguments. Everybody who may read the binding can read them.
+                        items:
+                          description: An environment variable, or a build argument.
+                          properties:
+                            name:
+                              description: >-
+                                Name of the variable. `NVIDIA_VISIBLE_DEVICES` and names that begin with
+                                `HATRACK_` belong to the hat.
+                              maxLength: 128
+                              pattern: ^[A-Za-z_][A-Za-z0-9_]*$
+                              type: string
+                              x-kubernetes-validations:
+                              - message: the hat sets NVIDIA_VISIBLE_DEVICES and the variables that begin with HATRACK_
+                                rule: "!self.startsWith('HATRACK_') && self != 'NVIDIA_VISIBLE_DEVICES'"
+                            value:
+                              description: Value of the variable.
+                              maxLength: 1024
+                              type: string
+                          required:
+                          - name
+                          - value
+                          type: object
+                        maxItems: 32
+                        type: array
+                        x-kubernetes-list-map-keys:
+                        - name
+                        x-kubernetes-list-type: map
+                      noCache:
+                        description: Whether each step runs although the cache has its result.
+                        type: boolean
+                      platforms:
+                        description: >-
+                          Platforms of the image. The runner is on a node of one of them, and emulates
+                          the other.
+                        items:
+                          description: Operating system and architecture of an image.
+                          enum:
+                          - linux/amd64
+                          - linux/arm64
+                          type: string
+                        maxItems: 2
+                        minItems: 1
+                        type: array
+                      tags:
+                        description: >-
+                          Names of the image below the hat's folder of the registry, such as `app:1.4`.
+                          Cache and size go by the first.
+                        items:
+                          maxLength: 128
+                          pattern: >-
+                            ^[a-z0-9]+((\.|__?|-+)[a-z0-9]+)*(/[a-z0-9]+((\.|__?|-+)[a-z0-9]+)*)*:[A-Za-z0-9_][-A-Za-z0-9_.]*$
+                          type: string
+                        maxItems: 8
+                        minItems: 1
+                        type: array
+                      target:
+                        description: The stage of the Dockerfile to build. Defaults to the last.
+                        maxLength: 64
+                        nullable: true
+                        pattern: ^[A-Za-z][-A-Za-z0-9_.]*$
+                        type: string
+                    required:
+                    - platforms
+                    - tags
+                    type: object
                   command:
                     description: >-
                       The program and its arguments, in place of the image's entry point. Nothing in
@@ -181,7 +253,7 @@ spec:
                   env:
                     description: Environment variables. Everybody who may read the binding can read them.
                     items:
-                      description: An environment variable.
+                      description: An environment variable, or a build argument.
                       properties:
                         name:
                           description: >-
@@ -262,10 +334,14 @@ spec:
                     description: Whether the command has a terminal, at which the wearer types.
                     type: boolean
                 required:
-                - command
                 - image
                 - size
                 type: object
+                x-kubernetes-validations:
+                - message: a run has either a command or a build
+                  rule: has(self.command) != has(self.build)
+                - message: a build has files, and no env, output, ports or terminal
+                  rule: "!has(self.build) || (has(self.files) && !has(self.env) && !has(self.output) && !has(self.ports) && !has(self.terminal))"
               tunnelKey:
                 description: |-
                   Public ssh key whose holder may use the wearer's phones from another computer while the binding is Active. The request waits unless the

@@ -184,10 +184,15 @@ spec:
                   rule: "!has(self.devices) || self.devices.map(d, has(d.count) ? d.count : 1).sum() <= 64"
               run:
                 description: >-
-                  What a wearer may run with `hatrack run`. If absent, nothing. A change does not
-                  reach runs that have begun.
+                  What a wearer may run with `hatrack run` or `hatrack build`. If absent,
+                  nothing. A change does not reach runs that have begun.
                 nullable: true
                 properties:
+                  build:
+                    description: >-
+                      Whether the wearers build images with `hatrack build`, instead of running
+                      commands. `images` then has the image of the runner.
+                    type: boolean
                   images:
                     description: |-
                       Allowed images. `registry.example.org/ml/*` allows all below a path, `python:*` all tags, and `*` every image. The first entry without
@@ -259,6 +264,9 @@ spec:
                 - images
                 - sizes
                 type: object
+                x-kubernetes-validations:
+                - message: a build has no volume
+                  rule: "!has(self.build) || !self.build || !has(self.volume)"
               skills:
                 description: >-
                   Skills of the wearers. They are metadata for people and programs that look for
@@ -384,6 +392,8 @@ spec:
               rule: "!has(self.run) || (has(self.termSeconds) && self.termSeconds > 0)"
             - message: "a container gets no phones: use tunnel instead of run, which brings them to the wearer's computer"
               rule: "!has(self.run) || !has(self.requirements) || !has(self.requirements.devices) || self.requirements.devices.all(d, d.class != 'phone')"
+            - message: "a hat for builds has no requirements: a runner gets no devices, and goes to any node of its platform"
+              rule: "!has(self.run) || !has(self.run.build) || !self.run.build || !has(self.requirements)"
           status:
             description: Observed state of the hat, written by the operator.
             nullable: true

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand};
 use hatrack_service::log;
+use reqwest::Url;
 
 use crate::config::{Config, ConfigError};
 
@@ -24,6 +25,10 @@ pub enum Command {
     Workloads(Box<Workloads>),
     /// Run the controller of runs until SIGTERM: it creates the Jobs of bindings with a command. Exit status: 0 stopped, 2 error.
     Runs(Box<Runs>),
+    /// Run the controller of builds until SIGTERM: it creates the Jobs of bindings with a build. Exit status: 0 stopped, 2 error.
+    Builds(Box<Runs>),
+    /// Run the token service of the registry until SIGTERM: it decides who may pull and push. Exit status: 0 stopped, 2 error.
+    Tokens(Box<Tokens>),
     /// Check a configuration file and print all settings. Exit status: 0 valid, 2 invalid.
     Check {
         /// Configuration file
@@ -69,7 +74,28 @@ pub struct Runs {
     /// Image with `hatrack` as its entry point, which receives the files of a run and serves its results
     #[arg(long, env = "HATRACK_HELPER_IMAGE", value_name = "IMAGE")]
     pub helper_image: String,
-    /// Kubeconfig of the service account society-system/hatrack-runs; not needed in its pod
+    /// Kubeconfig of the controller's service account in society-system; not needed in its pod
+    #[arg(long, env = "HATRACK_KUBECONFIG", value_name = "FILE")]
+    pub kubeconfig: Option<PathBuf>,
+    #[command(flatten)]
+    pub log: log::Options,
+}
+
+#[derive(Debug, Args)]
+pub struct Tokens {
+    /// Address of /token, /status, /metrics and /healthz
+    #[arg(long, value_name = "ADDRESS:PORT", default_value = "0.0.0.0:5001")]
+    pub listen: SocketAddr,
+    /// Where the service reaches zot
+    #[arg(long, value_name = "URL", default_value = "http://127.0.0.1:5000")]
+    pub registry: Url,
+    /// The key that signs the tokens; it is created if it is missing
+    #[arg(long, value_name = "FILE", default_value = "/run/private/key")]
+    pub private_key: PathBuf,
+    /// Where to write the public key for zot
+    #[arg(long, value_name = "FILE", default_value = "/run/public/key.pem")]
+    pub public_key: PathBuf,
+    /// Kubeconfig of the service account society-registry/registry; not needed in its pod
     #[arg(long, env = "HATRACK_KUBECONFIG", value_name = "FILE")]
     pub kubeconfig: Option<PathBuf>,
     #[command(flatten)]

@@ -10,8 +10,8 @@ use kube::runtime::{controller, watcher};
 use crate::api_error::ApiError;
 use crate::operator::Signals;
 
-/// Reconciles until SIGTERM or SIGINT.
-pub fn run(log: &log::Options, reconcile: impl Future<Output = ()>) -> anyhow::Result<ExitCode> {
+/// Works until SIGTERM or SIGINT.
+pub fn run(log: &log::Options, work: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<ExitCode> {
     log.init();
     hatrack_client::install_tls()?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -19,7 +19,7 @@ pub fn run(log: &log::Options, reconcile: impl Future<Output = ()>) -> anyhow::R
         let mut signals = Signals::new().context("failed to listen for signals")?;
         tokio::select! {
             () = signals.stop() => Ok(ExitCode::SUCCESS),
-            () = Box::pin(reconcile) => anyhow::bail!("the watches have ended"),
+            ended = Box::pin(work) => ended.and_then(|()| anyhow::bail!("the watches have ended")),
         }
     })
 }
@@ -27,7 +27,7 @@ pub fn run(log: &log::Options, reconcile: impl Future<Output = ()>) -> anyhow::R
 /// Drives reconcilers by the stream of their errors, and logs those of the watches. Each reconciler logs its own.
 pub async fn drive<E: 'static>(
     mut errors: impl Stream<Item = Option<controller::Error<E, watcher::Error>>> + Unpin,
-    hint: fn(&ApiError) -> Option<&'static str>,
+    hint: impl Fn(&ApiError) -> Option<&'static str>,
 ) {
     let mut failures = FailureLog::default();
     while let Some(error) = errors.next().await {

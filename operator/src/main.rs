@@ -26,7 +26,7 @@
 //! | [`readiness`] | while leading | the cache, the time | the conditions `Ready` and `IdentityConflict` |
 //! | [`society`] | while leading | Umwelts, signals, proposals, the time | their statuses; deletions |
 //!
-//! [`workloads`] and [`runs`] are processes of their own, with other permissions.
+//! [`workloads`], [`runs`] and [`registry`] are processes of their own, with other permissions.
 //!
 //! **Nothing is admitted or granted before every kind was listed.** An unknown hat would look like a deleted one. Ends do not wait.
 //!
@@ -56,6 +56,7 @@ mod operator;
 mod readiness;
 #[cfg(test)]
 mod reference;
+mod registry;
 mod removal;
 mod revocation;
 mod runs;
@@ -68,6 +69,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use clap::Parser;
+use hatrack_api::run::Kind;
 use hatrack_service::program;
 
 use crate::arguments::{Arguments, Command, Run};
@@ -77,7 +79,9 @@ fn main() -> ExitCode {
     let result = match Arguments::parse().command {
         Command::Run(run) => start(*run),
         Command::Workloads(options) => workloads::run(&options),
-        Command::Runs(options) => runs::run(&options),
+        Command::Runs(options) => runs::run(&options, Kind::Command),
+        Command::Builds(options) => runs::run(&options, Kind::Build),
+        Command::Tokens(options) => registry::run(&options),
         Command::Check { file } => check(&file),
     };
     program::exit_code(result, |error| error.downcast_ref::<ConfigError>().map(ConfigError::hint))

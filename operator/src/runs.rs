@@ -1,10 +1,12 @@
-//! The controller of runs. It runs as a service account of its own (`k8s/runs`), because the operator creates no pods.
+//! The controllers of runs and of builds. Each has a service account and a namespace of its own (`k8s/runs`, `k8s/builds`), because the
+//! operator creates no pods.
 //!
 //! | module | job |
 //! |---|---|
 //! | [`begin`] | creates the Job of an Active binding, suspended |
 //! | [`tend`] | takes a Job from there to its deletion |
 //! | [`objects`] | the Job, the claim and the wearer's role |
+//! | [`runner`], [`peaks`] | the pod of a build, and the memory that it has needed |
 //! | [`state`] | why a run waits, and why it has ended |
 //! | [`requests`] | reads and writes the API server |
 //!
@@ -12,8 +14,11 @@
 //! between any two writes. A run starts at most once, because a finalizer keeps its Job for as long as its binding exists.
 
 mod begin;
+mod container;
 mod objects;
+mod peaks;
 mod requests;
+mod runner;
 mod state;
 mod tend;
 
@@ -21,8 +26,9 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::StreamExt;
-use hatrack_api::{HatBinding, run};
+use futures::{FutureExt, StreamExt};
+use hatrack_api::HatBinding;
+use hatrack_api::run::{self, Kind};
 use hatrack_client::Decoded;
 use hatrack_service::log::chain;
 use k8s_openapi::api::batch::v1::Job;
@@ -33,12 +39,13 @@ use kube::runtime::reflector::ObjectRef;
 use kube::runtime::watcher;
 use kube::{Api, ResourceExt};
 
-use self::requests::Requests;
+pub use self::objects::Origin;
+pub use self::requests::Requests;
+pub use self::state::is_over;
+pub use self::tend::{ended_at, kept};
 use crate::api_error::{ApiError, Reason};
 use crate::arguments::Runs;
-use crate::client::client;
 use crate::config;
-use crate::metrics::Metrics;
 
 /// Time until an object is reconciled again after an error.
 const RETRY: Duration = Duration::from_secs(3);
@@ -47,19 +54,18 @@ const RETRY: Duration = Duration::from_secs(3);
 const CONCURRENCY: u16 = 8;
 
 /// Runs until SIGTERM or SIGINT.
-pub fn run(options: &Runs) -> anyhow::Result<ExitCode> {
-    crate::controller::run(&options.log, reconcile(options))
+pub fn run(options: &Runs, kind: Kind) -> anyhow::Result<ExitCode> {
+    crate::controller::run(&options.log, reconcile(options, kind).map(Ok))
 }
 
-async fn reconcile(options: &Runs) {
+async fn reconcile(options: &Runs, kind: Kind) {
     type Metadata<K> = Api<Decoded<PartialObjectMeta<K>>>;
-    let api = config::Api { kubeconfig: options.kubeconfig.clone(), ..config::Api::default() };
-    let client = client(&api, Metrics::new().requests.clone());
-    let requests = Arc::new(Requests { client: client.clone(), timeout: api.request_timeout.get() });
-    let all = watcher::Config::default().timeout(api.watch_seconds());
+    let requests = Arc::new(Requests::new(options.kubeconfig.clone(), kind));
+    let (client, namespace) = (requests.client.clone(), kind.namespace());
+    let all = watcher::Config::default().timeout(config::Api::default().watch_seconds());
     let ours = all.clone().labels(run::LABEL);
     let limits = controller::Config::default().concurrency(CONCURRENCY);
-    let job_of = |binding: &str| ObjectRef::new(&run::name_of(binding)).within(run::NAMESPACE);
+    let job_of = move |binding: &str| ObjectRef::new(&run::name_of(binding)).within(namespace);
     let helper_image = options.helper_image.clone();
 
     let bindings =
@@ -68,45 +74,48 @@ async fn reconcile(options: &Runs) {
                 let image = helper_image.clone();
                 async move { begin::reconcile(&requests, &binding, &image).await.map(|()| Action::await_change()) }
             },
-            |binding, error, _| retry(&*binding, error),
+            move |binding, error, _| retry(&*binding, error, kind),
             Arc::clone(&requests),
         );
 
-    let jobs = Controller::new(Metadata::<Job>::namespaced(client.clone(), run::NAMESPACE), ours.clone())
+    let jobs = Controller::new(Metadata::<Job>::namespaced(client.clone(), namespace), ours.clone())
         .with_config(limits)
-        .watches(Metadata::<Pod>::namespaced(client.clone(), run::NAMESPACE), ours, move |pod| {
+        .watches(Metadata::<Pod>::namespaced(client.clone(), namespace), ours, move |pod| {
             pod.labels().get(run::LABEL).map(|binding| job_of(binding))
         })
         .watches(Metadata::<HatBinding>::all(client), all, move |binding| binding.uid().map(|uid| job_of(&uid)))
         .run(
             async |job, requests: Arc<Requests>| tend::reconcile(&requests, &job.name_any()).await.map(Action::requeue),
-            |job, error, _| retry(&*job, error),
+            move |job, error, _| retry(&*job, error, kind),
             requests,
         );
 
-    tracing::info!("reconciling runs");
+    tracing::info!("reconciling {}s", kind.noun());
     let errors = futures::stream::select(bindings.map(Result::err).boxed_local(), jobs.map(Result::err).boxed_local());
-    crate::controller::drive(errors, hint).await;
+    crate::controller::drive(errors, |error| hint(error, kind)).await;
 }
 
 /// The operator's hints are about its own credentials and manifests.
-fn hint(error: &ApiError) -> Option<&'static str> {
+fn hint(error: &ApiError, kind: Kind) -> Option<&'static str> {
     match error.reason() {
+        Reason::Forbidden | Reason::NotFound if kind == Kind::Build => {
+            Some("run `hatrack manifests crds builds | kubectl apply -f -` with this version")
+        }
         Reason::Forbidden | Reason::NotFound => {
             Some("run `hatrack manifests crds runs | kubectl apply -f -` with this version")
         }
-        Reason::Credentials | Reason::Unauthorized => Some(
-            "run it in its pod, or set --kubeconfig to a kubeconfig of the service account society-system/hatrack-runs",
-        ),
+        Reason::Credentials | Reason::Unauthorized => {
+            Some("run it in its pod, or set --kubeconfig to a kubeconfig of its service account in society-system")
+        }
         _ => error.hint(),
     }
 }
 
-fn retry(object: &impl ResourceExt, error: &ApiError) -> Action {
+fn retry(object: &impl ResourceExt, error: &ApiError, kind: Kind) -> Action {
     // Kubernetes writes the status of a Job at the same time, and that change brings the next attempt.
     if !matches!(error.reason(), Reason::Conflict | Reason::AlreadyExists) {
         let (namespace, name) = (object.namespace(), object.name_any());
-        tracing::warn!(namespace, name, error = chain(error), hint = hint(error), "failed to reconcile a run");
+        tracing::warn!(namespace, name, error = chain(error), hint = hint(error, kind), "failed to reconcile a run");
     }
     Action::requeue(RETRY)
 }

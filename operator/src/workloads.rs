@@ -10,7 +10,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::StreamExt;
+use futures::{FutureExt, StreamExt};
 use hatrack_api::{Agent, Memory};
 use hatrack_client::Decoded;
 use hatrack_service::log::chain;
@@ -41,7 +41,7 @@ const CONCURRENCY: u16 = 4;
 
 /// Runs until SIGTERM or SIGINT.
 pub fn run(options: &Workloads) -> anyhow::Result<ExitCode> {
-    crate::controller::run(&options.log, reconcile(options))
+    crate::controller::run(&options.log, reconcile(options).map(Ok))
 }
 
 /// The watches of Agents read only metadata, so one whose template cannot be parsed fails alone.

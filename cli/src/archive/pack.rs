@@ -1,4 +1,4 @@
-//! Writes an archive. It has no times, owners or modes but the bit for programs, so the same files give the same digest on every computer.
+//! Writes an archive. It has no times or owners, so the same files give the same digest on every computer.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -10,34 +10,84 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use tar::{Builder, EntryType, Header};
 
-pub fn pack(root: &Path, paths: &BTreeSet<PathBuf>, mut writer: impl Write) -> anyhow::Result<()> {
-    // When it is dropped, a builder writes the end of an archive, which would pass for a whole one after an error.
-    let mut archive = ManuallyDrop::new(Builder::new(&mut writer));
-    for path in paths {
-        append(&mut archive, &root.join(path), path).with_context(|| format!("failed to pack `{}`", path.display()))?;
-    }
-    archive.finish().and_then(|()| archive.get_mut().flush()).context("failed to write the archive")
+const WRITING: &str = "failed to write the archive";
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Modes {
+    /// Only the bit for programs counts.
+    Plain,
+    /// As they are, because they go into an image.
+    Kept,
 }
 
-fn append(archive: &mut Builder<impl Write>, source: &Path, name: &Path) -> io::Result<()> {
-    let metadata = fs::symlink_metadata(source)?;
-    let mut header = Header::new_gnu();
-    header.set_mode(if metadata.is_file() && metadata.permissions().mode() & 0o100 == 0 { 0o644 } else { 0o755 });
-    header.set_size(0);
-    if metadata.is_symlink() {
-        header.set_entry_type(EntryType::Symlink);
-        return archive.append_link(&mut header, name, fs::read_link(source)?);
+pub fn pack(root: &Path, paths: &BTreeSet<PathBuf>, mut writer: impl Write) -> anyhow::Result<()> {
+    let mut packer = Packer::new(&mut writer, Modes::Plain);
+    packer.add_all(root, paths, Path::new(""))?;
+    packer.finish()
+}
+
+pub struct Packer<'a> {
+    /// When it is dropped, a builder writes the end of an archive, which would pass for a whole one after an error.
+    archive: ManuallyDrop<Builder<&'a mut dyn Write>>,
+    modes: Modes,
+}
+
+impl<'a> Packer<'a> {
+    pub fn new(writer: &'a mut dyn Write, modes: Modes) -> Self {
+        Self { archive: ManuallyDrop::new(Builder::new(writer)), modes }
     }
-    if metadata.is_dir() {
+
+    /// Adds paths of `root` to a folder of the archive.
+    pub fn add_all(&mut self, root: &Path, paths: &BTreeSet<PathBuf>, folder: &Path) -> anyhow::Result<()> {
+        paths.iter().try_for_each(|path| {
+            self.append(&root.join(path), &folder.join(path))
+                .with_context(|| format!("failed to pack `{}`", path.display()))
+        })
+    }
+
+    pub fn add_text(&mut self, name: &Path, text: &str) -> anyhow::Result<()> {
+        let mut header = Header::new_gnu();
+        header.set_mode(0o644);
+        header.set_size(text.len() as u64);
+        self.archive.append_data(&mut header, name, text.as_bytes()).context(WRITING)
+    }
+
+    pub fn add_folder(&mut self, name: &Path) -> anyhow::Result<()> {
+        let mut header = Header::new_gnu();
         header.set_entry_type(EntryType::Directory);
-        return archive.append_data(&mut header, name, io::empty());
+        header.set_mode(0o755);
+        header.set_size(0);
+        self.archive.append_data(&mut header, name, io::empty()).context(WRITING)
     }
-    header.set_entry_type(EntryType::Regular);
-    header.set_size(metadata.len());
-    let mut content = File::open(source)?.take(metadata.len());
-    archive.append_data(&mut header, name, &mut content)?;
-    if content.limit() > 0 {
-        return Err(io::Error::other("it has changed meanwhile"));
+
+    pub fn finish(mut self) -> anyhow::Result<()> {
+        self.archive.finish().and_then(|()| self.archive.get_mut().flush()).context(WRITING)
     }
-    Ok(())
+
+    fn append(&mut self, source: &Path, name: &Path) -> io::Result<()> {
+        let metadata = fs::symlink_metadata(source)?;
+        let mut header = Header::new_gnu();
+        header.set_mode(match metadata.permissions().mode() {
+            mode if self.modes == Modes::Kept && !metadata.is_symlink() => mode & 0o7777,
+            mode if metadata.is_file() && mode & 0o100 == 0 => 0o644,
+            _ => 0o755,
+        });
+        header.set_size(0);
+        if metadata.is_symlink() {
+            header.set_entry_type(EntryType::Symlink);
+            return self.archive.append_link(&mut header, name, fs::read_link(source)?);
+        }
+        if metadata.is_dir() {
+            header.set_entry_type(EntryType::Directory);
+            return self.archive.append_data(&mut header, name, io::empty());
+        }
+        header.set_entry_type(EntryType::Regular);
+        header.set_size(metadata.len());
+        let mut content = File::open(source)?.take(metadata.len());
+        self.archive.append_data(&mut header, name, &mut content)?;
+        if content.limit() > 0 {
+            return Err(io::Error::other("it has changed meanwhile"));
+        }
+        Ok(())
+    }
 }

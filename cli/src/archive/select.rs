@@ -10,6 +10,7 @@ use std::process::Command;
 use anyhow::Context;
 use ignore::WalkBuilder;
 
+use super::dockerignore::Rules;
 use crate::errors::CommandError;
 use crate::view::amount;
 
@@ -26,6 +27,8 @@ pub struct Selection {
     /// Bytes in the archive by the first part of the path.
     sizes: BTreeMap<PathBuf, u64>,
     bytes: u64,
+    /// What helps if it is too large.
+    hint: &'static str,
 }
 
 /// Everything in a folder.
@@ -41,7 +44,9 @@ pub fn all(root: &Path) -> anyhow::Result<BTreeSet<PathBuf>> {
 pub fn of_project(root: &Path, include: &[PathBuf], output: Option<&Path>, limit: u64) -> anyhow::Result<Selection> {
     // Outside a repository, the folder's own .gitignore counts, and none above it.
     let is_in_git = root.ancestors().any(|folder| folder.join(".git").exists());
-    let (mut selection, mut walk) = (Selection::default(), WalkBuilder::new(root));
+    let hint =
+        "list large files in .gitignore, and keep data in the image or the hat's volume; `--no-files` sends none";
+    let (mut selection, mut walk) = (Selection { hint, ..Selection::default() }, WalkBuilder::new(root));
     let results = output.map(|output| root.join(output));
     walk.hidden(false).ignore(false).require_git(is_in_git).parents(is_in_git);
     walk.filter_entry(move |entry| entry.file_name() != ".git" && Some(entry.path()) != results.as_deref());
@@ -69,9 +74,24 @@ pub fn of_project(root: &Path, include: &[PathBuf], output: Option<&Path>, limit
             selection.add(root, WalkBuilder::new(root.join(path)).standard_filters(false), limit)?;
         }
     }
-    let folders: BTreeSet<PathBuf> = selection.paths.iter().flat_map(|path| parents(path)).map(Into::into).collect();
-    selection.paths.extend(folders);
+    selection.add_parents();
     selection.left_out = selection.missing(root)?;
+    Ok(selection)
+}
+
+/// The files and folders of a build context that the rules do not exclude. It fails as soon as that is more than `limit` bytes.
+pub fn of_context(root: &Path, rules: &Rules, limit: u64) -> anyhow::Result<Selection> {
+    let hint = "list what the build does not need in .dockerignore; a step can download large files";
+    let (mut selection, mut walk) = (Selection { hint, ..Selection::default() }, WalkBuilder::new(root));
+    let (own_root, own_rules) = (root.to_owned(), rules.clone());
+    walk.standard_filters(false).filter_entry(move |entry| {
+        let path = entry.path().strip_prefix(&own_root).unwrap_or(entry.path());
+        !own_rules.exclude(path)
+            || (entry.file_type().is_some_and(|kind| kind.is_dir()) && own_rules.may_keep_below(path))
+    });
+    selection.add(root, &walk, limit)?;
+    selection.paths.retain(|path| !rules.exclude(path));
+    selection.add_parents();
     Ok(selection)
 }
 
@@ -114,16 +134,18 @@ impl Selection {
         Ok(())
     }
 
+    fn add_parents(&mut self) {
+        let folders: BTreeSet<PathBuf> = self.paths.iter().flat_map(|path| parents(path)).map(Into::into).collect();
+        self.paths.extend(folders);
+    }
+
     pub fn too_large(&self, limit: u64) -> CommandError {
         let largest = self.sizes.iter().max_by_key(|(_, bytes)| **bytes);
         let largest =
             largest.map(|(path, bytes)| format!(": `{}` has at least {}", path.display(), amount::of_files(*bytes)));
         let message =
             format!("the files are above the limit of {}{}", amount::of_files(limit), largest.unwrap_or_default());
-        CommandError::refused(
-            message,
-            "list large files in .gitignore, and keep data in the image or the hat's volume; `--no-files` sends none",
-        )
+        CommandError::refused(message, self.hint)
     }
 
     /// The entries of the chosen folders that were not chosen.

@@ -12,6 +12,8 @@ use tar::{Archive, Entry, EntryType};
 pub enum Target {
     /// The working folder of a run. Every user may change the files, because the image can have any.
     Pod,
+    /// The working folder of a build. The files keep their modes.
+    Runner,
     /// The wearer's computer. It gets no links, which could lead other programs out of the folder.
     Computer,
 }
@@ -51,16 +53,23 @@ fn write(
     let (kind, parent) = (entry.header().entry_type(), path.parent().context("it has no name")?);
     create_folders(root, if kind == EntryType::Directory { path } else { parent }, target)?;
     match kind {
+        EntryType::Directory if target == Target::Runner => {
+            fs::set_permissions(root.join(path), Permissions::from_mode(entry.header().mode()?))?;
+        }
         EntryType::Directory => {}
-        EntryType::Symlink if target == Target::Pod => {
+        EntryType::Symlink if target != Target::Computer => {
             symlink(entry.link_name()?.context("the link is empty")?, root.join(path))?;
         }
         EntryType::Regular => {
-            let mode = Permissions::from_mode(if entry.header().mode()? & 0o100 == 0 { 0o666 } else { 0o777 });
+            let mode = Permissions::from_mode(match entry.header().mode()? {
+                mode if target == Target::Runner => mode,
+                mode if mode & 0o100 == 0 => 0o666,
+                _ => 0o777,
+            });
             let mut file = tempfile::Builder::new().permissions(mode.clone()).tempfile_in(root.join(parent))?;
             let bytes = io::copy(entry, &mut file)?;
             anyhow::ensure!(bytes == entry.size(), CUT);
-            if target == Target::Pod {
+            if target != Target::Computer {
                 file.as_file().set_permissions(mode)?;
             }
             file.persist(root.join(path)).map_err(|failed| failed.error)?;

@@ -62,6 +62,8 @@ pub enum Component {
     AgentsWorkloads,
     /// The component for `hatrack run`
     Runs,
+    /// The component for `hatrack build`, with the registry
+    Builds,
     /// A second check of the operator's decisions, for clusters with Gatekeeper
     Gatekeeper,
 }

@@ -99,7 +99,12 @@ pub struct Logs {
 #[derive(Debug, Subcommand)]
 pub enum RunFiles {
     /// Unpack the archive on stdin, and fail unless it is this one.
-    Receive { sha256: String, bytes: u64 },
+    Receive {
+        sha256: String,
+        bytes: u64,
+        #[arg(long)]
+        keep_modes: bool,
+    },
     /// Send this folder or file to each connection.
     Serve { folder: PathBuf },
 }
@@ -120,7 +125,7 @@ fn forward(text: &str) -> Result<Forward, String> {
     }
 }
 
-fn variable(text: &str) -> Result<Variable, String> {
+pub(super) fn variable(text: &str) -> Result<Variable, String> {
     let (name, value) = text.split_once('=').ok_or("must be NAME=VALUE")?;
     Ok(Variable { name: name.to_owned(), value: value.to_owned() })
 }

@@ -2,6 +2,7 @@
 
 mod account;
 mod binding_change;
+mod builds;
 mod certificates;
 mod heartbeat;
 mod node_change;

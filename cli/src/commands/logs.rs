@@ -1,7 +1,7 @@
 //! `hatrack logs`: the output of a run.
 
 use hatrack_api::hat_binding::Phase;
-use hatrack_api::run::container;
+use hatrack_api::run::{Kind, container};
 use hatrack_api::{HatBinding, HatSwap};
 use kube::ResourceExt;
 
@@ -19,17 +19,21 @@ use crate::view::bindings;
 
 pub async fn run(options: &Logs, printer: &Printer) -> anyhow::Result<Exit> {
     let cluster = Cluster::open(&options.cluster).await?;
-    let kubernetes = super::run::kubernetes(&cluster)?;
+    let kubernetes = super::run::kubernetes(&cluster, Kind::Command)?;
     let (name, namespace) = (&options.name, options.namespace.as_deref().unwrap_or_else(|| cluster.namespace()));
     let binding = cluster.binding(namespace, name).await?;
     if binding.as_ref().is_some_and(|binding| binding.spec.run.is_none()) {
         return Err(CommandError::refused(format!("the binding {name} is no run"), "`hatrack run` makes one").into());
     }
+    if binding.as_ref().and_then(|binding| binding.spec.run.as_ref()).is_some_and(|run| run.kind() == Kind::Build) {
+        let hint = "its output goes to the `hatrack build` that has asked for it";
+        return Err(CommandError::refused(format!("the binding {name} is a build"), hint).into());
+    }
     let uid = match &binding {
         Some(binding) => binding.uid(),
         None => last_uid(&kubernetes.records().await?, namespace, name),
     };
-    let job = Job::new(kubernetes, uid.ok_or_else(|| cluster.not_found::<HatBinding>(name))?, printer);
+    let job = Job::new(kubernetes, Kind::Command, uid.ok_or_else(|| cluster.not_found::<HatBinding>(name))?, printer);
     let mut state = job.look().await?;
     if let Some(binding) = binding.filter(|binding| !state.has_job && !bindings::phase(binding).is_ended()) {
         if !options.follow {
@@ -56,7 +60,7 @@ pub async fn run(options: &Logs, printer: &Printer) -> anyhow::Result<Exit> {
         let mut signals = Signals::open()?;
         let followed = async {
             let state = job.until(|state| state.has_started(container::COMMAND) || state.cause.is_some()).await?;
-            Ok(job.with_cause(log::follow(&job, state).await?).await.conclude(true, printer))
+            Ok(job.with_cause(log::follow(&job, state).await?).await.conclude(printer))
         };
         return tokio::select! {
             exit = followed => exit,
@@ -70,7 +74,7 @@ pub async fn run(options: &Logs, printer: &Printer) -> anyhow::Result<Exit> {
     }
     let exit = shown.map_or_else(|error| errors::report(&error, printer), |()| Exit::Success);
     if state.is_over() {
-        job.with_cause(state).await.conclude(true, printer);
+        job.with_cause(state).await.conclude(printer);
     } else {
         printer.hint("the command has not ended yet: `--follow` shows the rest");
     }

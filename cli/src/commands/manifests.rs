@@ -43,6 +43,7 @@ fn path(component: Component) -> &'static str {
         Component::AgentsRbac => "agents/rbac",
         Component::AgentsWorkloads => "agents/workloads",
         Component::Runs => "runs",
+        Component::Builds => "builds",
         Component::Gatekeeper => "policies/gatekeeper",
     }
 }

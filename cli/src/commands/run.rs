@@ -10,18 +10,20 @@
 
 pub mod job;
 pub mod log;
-mod ports;
+pub mod ports;
 mod results;
-mod session;
+pub mod session;
 mod spec;
 mod terminal;
-mod upload;
+pub mod upload;
 
 use hatrack_api::Hat;
+use hatrack_api::run::Kind;
 use kube::ResourceExt;
 
 use self::ports::Ports;
-use self::session::Session;
+use self::session::{End, Mode, Session};
+pub use self::spec::last_values;
 use self::upload::Upload;
 use super::wear::process::Signals;
 use super::wear::{heartbeat, node, request};
@@ -36,9 +38,9 @@ use crate::output::{Printer, yaml};
 /// Everything that would keep the command from starting is checked first, because a hat that was worn starts its cooldown.
 pub async fn run(options: &Run, printer: &Printer) -> anyhow::Result<Exit> {
     let cluster = Cluster::open(&options.cluster).await?;
-    let kubernetes = kubernetes(&cluster)?;
+    let kubernetes = kubernetes(&cluster, Kind::Command)?;
     let (hat, mut request) = request::of(&cluster, &options.request, &IdentityOptions::default()).await?;
-    let limits = hat.spec.run.as_ref().ok_or_else(|| no_runs(&hat))?;
+    let limits = hat.spec.run.as_ref().filter(|limits| !limits.build).ok_or_else(|| no_runs(&hat))?;
     let mut run = spec::of(options, &request.hat, limits)?;
     let upload = if options.no_files { None } else { Some(Upload::pack(options, printer)?) };
     run.files = upload.as_ref().map(|upload| upload.files.clone());
@@ -57,34 +59,60 @@ pub async fn run(options: &Run, printer: &Printer) -> anyhow::Result<Exit> {
         request.grace = heartbeat::grace(&cluster, &request.namespace, options.request.grace, false).await?;
     }
     if !kubernetes.has_runs().await? {
-        let hint = format!(
-            "ask an administrator to set `hatrack.society.runs.enable`, or to run `{}`",
-            apply_manifests("runs")
-        );
-        return Err(CommandError::refused("the cluster has no component for runs", hint).into());
+        return Err(no_component(Kind::Command).into());
     }
     let ports = Ports::open(&options.port, printer).await?;
     let mut signals = Signals::open()?;
     let binding = cluster.request(&request).await?;
-    let session = Session { cluster: &cluster, kubernetes, options, binding: &binding, limits, size, printer };
-    if stays { Box::pin(session.run(upload, ports, &mut signals)).await } else { session.leave() }
+    let mode = Mode { output: options.output.as_deref(), tty: options.tty, detach: options.detach };
+    let session = Session {
+        cluster: &cluster,
+        kubernetes,
+        request: &options.request,
+        mode,
+        binding: &binding,
+        limits,
+        size,
+        printer,
+    };
+    if !stays {
+        return session.leave();
+    }
+    Ok(match Box::pin(session.run(upload.as_ref(), ports, &mut signals)).await? {
+        End::Ended(state) => state.conclude(printer),
+        End::Exit(exit) => exit,
+    })
 }
 
 /// The cluster, if it can have runs.
-pub fn kubernetes(cluster: &Cluster) -> Result<&Kubernetes, CommandError> {
-    match cluster {
-        Cluster::Kubernetes(kubernetes) => Ok(kubernetes),
-        Cluster::Folder(_) => Err(CommandError::refused(
-            "a folder-based cluster has no runs: they need Kubernetes, with the operator and the component for runs",
-            "use the kubeconfig of such a cluster; `hatrack wear HAT -- COMMAND` runs a command on this machine",
-        )),
-    }
+pub fn kubernetes(cluster: &Cluster, kind: Kind) -> Result<&Kubernetes, CommandError> {
+    let Cluster::Kubernetes(kubernetes) = cluster else {
+        let noun = kind.noun();
+        let instead =
+            if kind == Kind::Command { "; `hatrack wear HAT -- COMMAND` runs a command on this machine" } else { "" };
+        return Err(CommandError::refused(
+            format!(
+                "a folder-based cluster has no {noun}s: they need Kubernetes, with the operator and the component for {noun}s"
+            ),
+            format!("use the kubeconfig of such a cluster{instead}"),
+        ));
+    };
+    Ok(kubernetes)
+}
+
+pub fn no_component(kind: Kind) -> CommandError {
+    let name = format!("{}s", kind.noun());
+    let hint =
+        format!("ask an administrator to set `hatrack.society.{name}.enable`, or to run `{}`", apply_manifests(&name));
+    CommandError::refused(format!("the cluster has no component for {name}"), hint)
 }
 
 fn no_runs(hat: &Hat) -> CommandError {
     let name = hat.name_any();
     let hint = if hat.spec.has_tunnel() {
         format!("`hatrack wear {name} -- COMMAND` brings its phones to a command on this computer")
+    } else if hat.spec.run.is_some() {
+        format!("it is for builds: `hatrack build --hat {name} -t NAME`")
     } else {
         "ask an administrator to add `run`, with images and sizes, to its spec".to_owned()
     };

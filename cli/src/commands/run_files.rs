@@ -20,7 +20,10 @@ const BUFFER: usize = 1 << 16;
 
 pub fn run(verb: &RunFiles) -> anyhow::Result<Exit> {
     match verb {
-        RunFiles::Receive { sha256, bytes } => receive(io::stdin().take(*bytes), sha256, Path::new("."))?,
+        RunFiles::Receive { sha256, bytes, keep_modes } => {
+            let target = if *keep_modes { Target::Runner } else { Target::Pod };
+            receive(io::stdin().take(*bytes), sha256, Path::new("."), target)?;
+        }
         RunFiles::Serve { folder } => {
             let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, RESULTS_PORT)).context("failed to listen")?;
             // A connection that has died must not keep the next one waiting.
@@ -35,9 +38,9 @@ pub fn run(verb: &RunFiles) -> anyhow::Result<Exit> {
 }
 
 /// After an error the command does not start, so nothing reads what was unpacked until then.
-fn receive(archive: impl Read, sha256: &str, folder: &Path) -> anyhow::Result<()> {
+fn receive(archive: impl Read, sha256: &str, folder: &Path, target: Target) -> anyhow::Result<()> {
     let mut archive = Digested::new(BufReader::with_capacity(BUFFER, archive));
-    unpack(&mut archive, folder, Target::Pod).map_err(|error| anyhow::anyhow!("{error:#}"))?;
+    unpack(&mut archive, folder, target).map_err(|error| anyhow::anyhow!("{error:#}"))?;
     anyhow::ensure!(archive.finish()? == sha256, "they are not those of the request");
     Ok(())
 }
@@ -69,7 +72,9 @@ mod tests {
     fn only_the_archive_of_the_request_is_accepted() {
         let (folder, empty) = (tempfile::tempdir().unwrap(), [0; 1024]);
         let digest = Digested::new(&empty[..]).finish().unwrap();
-        receive(&empty[..], &digest, folder.path()).unwrap();
-        assert!(receive(&[0; 1536][..], &digest, folder.path()).unwrap_err().to_string().contains("not those"));
+        receive(&empty[..], &digest, folder.path(), Target::Pod).unwrap();
+        assert!(
+            receive(&[0; 1536][..], &digest, folder.path(), Target::Pod).unwrap_err().to_string().contains("not those")
+        );
     }
 }

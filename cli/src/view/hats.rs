@@ -223,6 +223,7 @@ fn facts(hat: &Hat, snapshot: &Snapshot, layout: Layout, now: Timestamp) -> Stri
         ("allows", allows(&spec.authority, limits.quorum.is_some())),
         ("needs", needs(spec.requirements.as_ref()).join("; ")),
         ("tunnel", if spec.has_tunnel() { "its phones can be used from any computer" } else { "" }.to_owned()),
+        ("run", spec.run.iter().filter(|run| run.build).map(|_| "only builds").collect()),
         ("run images", spec.run.as_ref().map(|run| run.images.join(", ")).unwrap_or_default()),
         ("run sizes", spec.run.as_ref().map(super::runs::sizes).unwrap_or_default()),
         ("run volume", spec.run.as_ref().and_then(|run| run.volume.clone()).unwrap_or_default()),

@@ -1,12 +1,24 @@
 //! Formats runs.
 
+use hatrack_api::build::Build;
 use hatrack_api::run::{Run, RunLimits, Size};
 
 use super::amount;
 
-/// The command as a shell would take it.
+/// The command as a shell would take it. That of a build is how it is asked for.
 pub fn command(run: &Run) -> String {
-    run.command.iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ")
+    let words = run.build.as_ref().map_or_else(|| run.command.clone(), build_command);
+    words.iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ")
+}
+
+fn build_command(build: &Build) -> Vec<String> {
+    let options = (build.tags.iter().map(|tag| ("-t", tag.clone())))
+        .chain(build.platforms.iter().map(|platform| ("--platform", platform.to_string())))
+        .chain(build.target.iter().map(|target| ("--target", target.clone())))
+        .chain(build.args.iter().map(|arg| ("--build-arg", format!("{}={}", arg.name, arg.value))));
+    let options = options.flat_map(|(option, value)| [option.to_owned(), value]);
+    let no_cache = build.no_cache.then(|| "--no-cache".to_owned());
+    ["hatrack", "build"].map(String::from).into_iter().chain(options).chain(no_cache).collect()
 }
 
 fn quoted(word: &str) -> String {

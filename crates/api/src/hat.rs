@@ -59,6 +59,8 @@ pub const MAX_DEVICES: i64 = 64;
 #[x_kube(validation = Rule::new("!has(self.run) || !has(self.requirements) || !has(self.requirements.devices) || \
     self.requirements.devices.all(d, d.class != 'phone')")
     .message("a container gets no phones: use tunnel instead of run, which brings them to the wearer's computer"))]
+#[x_kube(validation = Rule::new("!has(self.run) || !has(self.run.build) || !self.run.build || !has(self.requirements)")
+    .message("a hat for builds has no requirements: a runner gets no devices, and goes to any node of its platform"))]
 #[serde(rename_all = "camelCase")]
 pub struct HatSpec {
     /// Purpose of the hat, for people.
@@ -96,7 +98,7 @@ pub struct HatSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tunnel: Option<bool>,
 
-    /// What a wearer may run with `hatrack run`. If absent, nothing. A change does not reach runs that have begun.
+    /// What a wearer may run with `hatrack run` or `hatrack build`. If absent, nothing. A change does not reach runs that have begun.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run: Option<RunLimits>,
 

@@ -7,6 +7,7 @@
 
 pub mod access;
 pub mod agent;
+pub mod build;
 pub mod cluster_node;
 pub mod crds;
 pub mod enrollment;

@@ -7,7 +7,8 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::patterns;
+use crate::build::{self, Build};
+use crate::{patterns, quantity};
 
 /// Namespace of the Jobs, pods, claims and volumes of runs.
 pub const NAMESPACE: &str = "society-runs";
@@ -35,6 +36,12 @@ pub const MAX_FILES: i64 = 200 << 20;
 
 /// The beginning of [`annotation::CAUSE`] if the command has ended by itself.
 pub const COMMAND_ENDED: &str = "the command has ended";
+
+/// The beginning of [`annotation::CAUSE`] if the command has failed for lack of memory.
+pub const RAN_OUT_OF_MEMORY: &str = "the command ran out of memory";
+
+/// The reason that Kubernetes gives for a container in which a process was killed for lack of memory.
+pub const OUT_OF_MEMORY: &str = "OOMKilled";
 
 /// Names of the containers of a run.
 pub mod container {
@@ -64,8 +71,36 @@ pub fn name_of(binding: &str) -> String {
     format!("{NAME_PREFIX}{binding}")
 }
 
+/// Whether a run is a command or a build. Each has its own namespace and controller.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// A command of the wearer.
+    Command,
+    /// BuildKit.
+    Build,
+}
+
+impl Kind {
+    /// Namespace of the Jobs and pods.
+    pub fn namespace(self) -> &'static str {
+        match self {
+            Self::Command => NAMESPACE,
+            Self::Build => build::NAMESPACE,
+        }
+    }
+
+    /// The word for it, and the name of its command: `run` or `build`. Component and controller have the plural.
+    pub fn noun(self) -> &'static str {
+        match self {
+            Self::Command => "run",
+            Self::Build => "build",
+        }
+    }
+}
+
 /// What the wearers of a hat may run.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
+#[x_kube(validation = Rule::new("!has(self.build) || !self.build || !has(self.volume)").message("a build has no volume"))]
 #[serde(rename_all = "camelCase")]
 pub struct RunLimits {
     /// Allowed images. `registry.example.org/ml/*` allows all below a path, `python:*` all tags, and `*` every image. The first entry without
@@ -90,6 +125,10 @@ pub struct RunLimits {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 86_400))]
     pub start_seconds: Option<i64>,
+
+    /// Whether the wearers build images with `hatrack build`, instead of running commands. `images` then has the image of the runner.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub build: bool,
 }
 
 impl RunLimits {
@@ -111,6 +150,9 @@ impl RunLimits {
 
     /// The size of a run, or why the hat `name` does not allow the run.
     pub fn size_of(&self, name: &str, run: &Run) -> Result<&Size, String> {
+        if self.build != run.build.is_some() {
+            return Err(format!("the hat {name} grants {} builds", if self.build { "only" } else { "no" }));
+        }
         if !self.allows(&run.image) {
             return Err(format!("the hat {name} does not allow the image {}", run.image));
         }
@@ -143,8 +185,21 @@ pub struct Size {
     pub disk: Option<String>,
 }
 
-/// A command, and all that it runs with.
+impl Size {
+    /// `memory` in bytes.
+    pub fn bytes(&self) -> u64 {
+        let bytes = quantity::to_whole(&Quantity(self.memory.clone()));
+        bytes.and_then(|bytes| bytes.try_into().ok()).unwrap_or_default()
+    }
+}
+
+/// A command or a build, and all that it runs with.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
+#[x_kube(
+    validation = Rule::new("has(self.command) != has(self.build)").message("a run has either a command or a build"),
+    validation = Rule::new("!has(self.build) || (has(self.files) && !has(self.env) && !has(self.output) && !has(self.ports) && !has(self.terminal))")
+        .message("a build has files, and no env, output, ports or terminal")
+)]
 #[serde(rename_all = "camelCase")]
 pub struct Run {
     /// Image of the container. The hat must allow it.
@@ -156,8 +211,13 @@ pub struct Run {
     pub size: String,
 
     /// The program and its arguments, in place of the image's entry point. Nothing in them is expanded.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(min = 1, max = 128), inner(length(max = 4096)))]
     pub command: Vec<String>,
+
+    /// The image to build from the files, in place of a command. The hat must have `run.build`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub build: Option<Build>,
 
     /// Environment variables. Everybody who may read the binding can read them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -186,7 +246,14 @@ pub struct Run {
     pub terminal: bool,
 }
 
-/// An environment variable.
+impl Run {
+    /// Whether it is a command or a build.
+    pub fn kind(&self) -> Kind {
+        if self.build.is_some() { Kind::Build } else { Kind::Command }
+    }
+}
+
+/// An environment variable, or a build argument.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Variable {
@@ -233,5 +300,19 @@ mod tests {
         }
         assert_eq!(some.default_image(), Some("example.org/torch:2"));
         assert!(limits(&["*"]).allows("a/b:c") && limits(&["*"]).default_image().is_none());
+    }
+
+    #[test]
+    fn a_hat_grants_commands_or_builds() {
+        let limits = |build| RunLimits {
+            images: vec!["*".to_owned()],
+            sizes: vec![Size::default()],
+            build,
+            ..RunLimits::default()
+        };
+        let run = |build: bool| Run { image: "a".to_owned(), build: build.then(Build::default), ..Run::default() };
+        assert_eq!(limits(true).size_of("h", &run(false)).unwrap_err(), "the hat h grants only builds");
+        assert_eq!(limits(false).size_of("h", &run(true)).unwrap_err(), "the hat h grants no builds");
+        assert!(limits(true).size_of("h", &run(true)).is_ok());
     }
 }

@@ -21,7 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hatrack_api::hat::{Authority, AuthorityRule};
 use hatrack_api::hat_binding::{HatBindingStatus, Phase};
-use hatrack_api::{GROUP, Hat, HatBinding, SYSTEM_NAMESPACE, run};
+use hatrack_api::{GROUP, Hat, HatBinding, SYSTEM_NAMESPACE, build, run};
 use k8s_openapi::api::rbac::v1::PolicyRule;
 
 use self::grantee::{Ungranted, grantee};
@@ -80,7 +80,8 @@ const KNOWN_RESOURCES: [(&str, &[&str]); 6] = [
 
 /// Nothing is granted in system namespaces.
 pub(crate) fn is_system(namespace: &str) -> bool {
-    [SYSTEM_NAMESPACE, run::NAMESPACE].contains(&namespace) || namespace.starts_with("kube-")
+    [SYSTEM_NAMESPACE, run::NAMESPACE, build::NAMESPACE, build::REGISTRY_NAMESPACE].contains(&namespace)
+        || namespace.starts_with("kube-")
 }
 
 /// The authority of a binding in its phase, if anybody gets it: namespaces, and the rules as granted.

@@ -10,6 +10,9 @@ use kube::ResourceExt;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::container::{literal, pull_policy, push};
+use super::runner;
+
 /// Keeps a Job while its binding exists, which would otherwise get a second.
 pub const FINALIZER: &str = "society.zeta.io/run-once";
 
@@ -35,6 +38,9 @@ pub struct Origin {
     pub start_seconds: i64,
     pub attaches: bool,
     pub forwards: bool,
+    /// For a build, the key of its image among the peaks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub peaks: Option<String>,
 }
 
 impl Origin {
@@ -61,6 +67,7 @@ pub fn job(binding: &HatBinding, limits: Option<&RunLimits>, helper_image: &str)
         start_seconds: limits.start_limit(),
         attaches: run.terminal || run.files.is_some(),
         forwards: run.output.is_some() || !run.ports.is_empty(),
+        peaks: run.build.as_ref().map(|build| build.key(&spec.hat)),
     };
     let end = origin.expires_at.to_string();
     let worn = Worn {
@@ -72,7 +79,11 @@ pub fn job(binding: &HatBinding, limits: Option<&RunLimits>, helper_image: &str)
         devices: &status.devices,
     };
     let mut pod = pod(run, size, &environment::of(worn, []), helper_image);
-    pod["activeDeadlineSeconds"] = json!((expires_at.0.as_second() - bound_at.0.as_second()).max(1));
+    let term = (expires_at.0.as_second() - bound_at.0.as_second()).max(1);
+    pod["activeDeadlineSeconds"] = json!(term);
+    if let Some(build) = &run.build {
+        runner::adapt(&mut pod, &spec.hat, build, term);
+    }
     if let Some(volume) = &limits.volume {
         add_volume(&mut pod, volume, &origin.wearer);
     }
@@ -93,16 +104,6 @@ pub fn job(binding: &HatBinding, limits: Option<&RunLimits>, helper_image: &str)
             "template": {"metadata": {"labels": labels}, "spec": pod},
         },
     }))
-}
-
-/// Kubernetes expands `$(NAME)` in commands and variables.
-fn literal(text: &str) -> String {
-    text.replace('$', "$$")
-}
-
-/// Any process of a node could serve an image of `localhost`. `None` is the default of Kubernetes.
-fn pull_policy(image: &str) -> Option<&'static str> {
-    image.starts_with("localhost/").then_some("Never")
 }
 
 /// The command is the first container.
@@ -147,7 +148,10 @@ fn pod(run: &Run, size: &Size, of_hat: &[(&str, String)], helper_image: &str) ->
         })
     };
     let receiver = run.files.iter().map(|files| {
-        let arguments = json!(["run-files", "receive", files.sha256, files.bytes.to_string()]);
+        let mut arguments = json!(["run-files", "receive", files.sha256, files.bytes.to_string()]);
+        if run.build.is_some() {
+            push(&mut arguments, json!("--keep-modes"));
+        }
         let mut receiver = helper(container::FILES, arguments, &resources);
         (receiver["stdin"], receiver["stdinOnce"]) = (json!(true), json!(true));
         receiver
@@ -178,12 +182,6 @@ fn add_volume(pod: &mut Value, claim: &str, wearer: &str) {
     push(&mut pod["containers"][0]["volumeMounts"], json!({"name": "data", "mountPath": "/data", "subPath": folder}));
     pod["securityContext"]["fsGroup"] = json!(VOLUME_GROUP);
     pod["securityContext"]["fsGroupChangePolicy"] = json!("OnRootMismatch");
-}
-
-fn push(list: &mut Value, entry: Value) {
-    if let Value::Array(list) = list {
-        list.push(entry);
-    }
 }
 
 /// The metadata of an object that goes with its Job.

@@ -1,9 +1,11 @@
-//! The requests of the controller of runs.
+//! The requests about the runs of one kind.
 
 use std::fmt::Debug;
+use std::path::PathBuf;
 use std::time::Duration;
 
-use hatrack_api::{HatBinding, run};
+use hatrack_api::HatBinding;
+use hatrack_api::run::Kind;
 use hatrack_client::Decoded;
 use k8s_openapi::NamespaceResourceScope;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams, Preconditions};
@@ -12,7 +14,12 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use super::objects::Origin;
+use super::state;
 use crate::api_error::{ApiError, Reason, with_timeout};
+use crate::client::client;
+use crate::config;
+use crate::metrics::Metrics;
 
 pub trait Object: Resource<DynamicType = ()> + Serialize + DeserializeOwned + Clone + Debug {}
 
@@ -25,11 +32,18 @@ impl<K: Object<Scope = NamespaceResourceScope>> Namespaced for K {}
 pub struct Requests {
     pub client: Client,
     pub timeout: Duration,
+    pub kind: Kind,
 }
 
 impl Requests {
+    /// Without a kubeconfig, it uses the account of its pod.
+    pub fn new(kubeconfig: Option<PathBuf>, kind: Kind) -> Self {
+        let api = config::Api { kubeconfig, ..config::Api::default() };
+        Self { client: client(&api, Metrics::new().requests.clone()), timeout: api.request_timeout.get(), kind }
+    }
+
     fn api<K: Namespaced>(&self) -> Api<K> {
-        Api::namespaced(self.client.clone(), run::NAMESPACE)
+        Api::namespaced(self.client.clone(), self.kind.namespace())
     }
 
     /// An object of a cluster-scoped kind.
@@ -52,13 +66,19 @@ impl Requests {
         Ok(self.get_in(namespace, name).await?.filter(|binding| binding.uid().as_deref() == Some(uid)))
     }
 
-    /// An object in the namespace of runs.
+    /// The binding of a run, while its hat is worn.
+    pub async fn worn(&self, origin: &Origin) -> Result<Option<HatBinding>, ApiError> {
+        let found = self.binding(&origin.namespace, &origin.name, &origin.uid).await?;
+        Ok(found.map(Decoded::whole).transpose().map_err(ApiError::Unreadable)?.filter(state::is_worn))
+    }
+
+    /// An object in the namespace of these runs.
     pub async fn get<K: Namespaced>(&self, name: &str) -> Result<Option<K>, ApiError> {
-        self.get_in(run::NAMESPACE, name).await?.map(Decoded::or_rest).transpose().map_err(ApiError::Unreadable)
+        self.get_in(self.kind.namespace(), name).await?.map(Decoded::or_rest).transpose().map_err(ApiError::Unreadable)
     }
 
     pub async fn list<K: Namespaced>(&self, params: &ListParams) -> Result<Vec<K>, ApiError> {
-        let api = Api::<Decoded<K>>::namespaced(self.client.clone(), run::NAMESPACE);
+        let api = Api::<Decoded<K>>::namespaced(self.client.clone(), self.kind.namespace());
         let found = with_timeout(self.timeout, api.list(params)).await?;
         found.into_iter().map(|object| object.or_rest().map_err(ApiError::Unreadable)).collect()
     }
@@ -90,8 +110,16 @@ impl Requests {
 
     /// Deletes an object with what it owns, but not a newer one of the same name.
     pub async fn delete<K: Namespaced>(&self, object: &K) -> Result<(), ApiError> {
-        let params =
-            DeleteParams::background().preconditions(Preconditions { uid: object.uid(), resource_version: None });
+        self.delete_with(object, DeleteParams::background()).await
+    }
+
+    /// The same without waiting for a kubelet.
+    pub async fn delete_now<K: Namespaced>(&self, object: &K) -> Result<(), ApiError> {
+        self.delete_with(object, DeleteParams::background().grace_period(0)).await
+    }
+
+    async fn delete_with<K: Namespaced>(&self, object: &K, params: DeleteParams) -> Result<(), ApiError> {
+        let params = params.preconditions(Preconditions { uid: object.uid(), resource_version: None });
         let api = Api::<Decoded<K>>::namespaced(self.client.clone(), &object.namespace().unwrap_or_default());
         match with_timeout(self.timeout, api.delete(&object.name_any(), &params)).await {
             Err(error) if error.reason() != Reason::NotFound => Err(error),

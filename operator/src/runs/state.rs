@@ -1,7 +1,8 @@
 //! Why a run waits, and why it has ended. It has no I/O.
 
+use hatrack_api::hat_binding::Phase;
 use hatrack_api::health::{self, Reason};
-use hatrack_api::run::{COMMAND_ENDED, container};
+use hatrack_api::run::{COMMAND_ENDED, OUT_OF_MEMORY, RAN_OUT_OF_MEMORY, container};
 use hatrack_api::{HatBinding, HatSwapSpec};
 use hatrack_hats::lifecycle::Cause;
 use k8s_openapi::api::batch::v1::Job;
@@ -21,6 +22,16 @@ fn states(pod: &Pod) -> impl Iterator<Item = (&str, &ContainerState)> {
 
 fn state<'a>(pod: &'a Pod, name: &str) -> Option<&'a ContainerState> {
     states(pod).find(|(found, _)| *found == name).map(|(_, state)| state)
+}
+
+/// Whether a binding has a run, and its hat is on.
+pub fn is_worn(binding: &HatBinding) -> bool {
+    let is_active = binding.status.as_ref().is_some_and(|status| status.phase == Phase::Active);
+    is_active && binding.spec.run.is_some() && binding.metadata.deletion_timestamp.is_none()
+}
+
+pub fn end_of_command(pod: &Pod) -> Option<&ContainerStateTerminated> {
+    state(pod, container::COMMAND)?.terminated.as_ref()
 }
 
 pub fn has_started(pod: &Pod) -> bool {
@@ -84,9 +95,7 @@ pub fn ended(job: &Job, pod: Option<&Pod>, had_pod: bool, binding: Option<&HatBi
 
 fn of_command(end: &ContainerStateTerminated, binding: Option<&HatBinding>) -> String {
     let cause = match end.reason.as_deref() {
-        Some("OOMKilled") if end.exit_code != 0 => {
-            "the command ran out of memory; `--size` chooses a larger size".to_owned()
-        }
+        Some(OUT_OF_MEMORY) if end.exit_code != 0 => format!("{RAN_OUT_OF_MEMORY}; `--size` chooses a larger size"),
         Some("StartError" | "ContainerCannotRun") => {
             let message = end.message.as_deref().unwrap_or_default();
             format!("the command could not start: {}", message.split_once("exec: ").map_or(message, |(_, rest)| rest))

@@ -1,13 +1,13 @@
 //! Takes a Job from its creation to its deletion.
 //!
 //! ```text
-//!   claim ─> resume ─> role for the pod ─> … ─> cause ─> stop the pod ─> delete the binding ─> drop the finalizer ─> a day ─> delete
+//!   claim ─> resume ─> role for the pod ─> … ─> cause ─> stop the pod ─> delete the binding ─> drop the finalizer ─> a while ─> delete
 //! ```
 
 use std::time::Duration;
 
 use hatrack_api::hat_binding::Phase;
-use hatrack_api::run::{self, annotation};
+use hatrack_api::run::{self, Kind, annotation};
 use hatrack_api::{HatBinding, HatPolicy, HatSwap, SYSTEM_NAMESPACE, hat_policy};
 use hatrack_client::Decoded;
 use hatrack_hats::action::record_name;
@@ -22,14 +22,11 @@ use serde_json::{Value, json};
 
 use super::objects::{self, FINALIZER, Origin};
 use super::requests::Requests;
-use super::state;
+use super::{peaks, state};
 use crate::api_error::ApiError;
 
 /// Annotation of a Job with the time at which its cause was written.
 const ENDED_AT: &str = "society.zeta.io/ended-at";
-
-/// How long the Job of an ended run is kept, with the log of its pod.
-const KEPT: SignedDuration = SignedDuration::from_hours(24);
 
 /// How long the hat stays on after the command, if the wearer does not take it off when it has fetched the results.
 const FETCH: SignedDuration = SignedDuration::from_hours(1);
@@ -52,6 +49,19 @@ struct Run<'a> {
     now: Timestamp,
 }
 
+/// How long the Job of an ended run is kept, with the log of its pod. The wearer of a build has followed it, or is about to come back.
+pub fn kept(kind: Kind) -> SignedDuration {
+    match kind {
+        Kind::Command => SignedDuration::from_hours(24),
+        Kind::Build => SignedDuration::from_mins(5),
+    }
+}
+
+/// When the controller has found that the run of this Job is over.
+pub fn ended_at(job: &Job) -> Option<Timestamp> {
+    job.annotations().get(ENDED_AT)?.parse().ok()
+}
+
 /// Returns the time until the next look.
 pub async fn reconcile(requests: &Requests, name: &str) -> Result<Duration, ApiError> {
     let Some(job) = requests.get::<Job>(name).await? else { return Ok(RESYNC) };
@@ -69,11 +79,12 @@ impl Run<'_> {
         let lost = self.loss_of_hat().await?;
         if self.note(annotation::CAUSE).is_none() {
             let Some(cause) = lost.clone().or_else(|| self.own_end()) else { return Box::pin(self.go_on()).await };
+            self.record_peak().await?;
             let ended = json!({annotation::CAUSE: short(&cause), ENDED_AT: self.now});
             self.annotate(ended).await?;
             tracing::info!(namespace = self.origin.namespace, name = self.origin.name, cause, "a run has ended");
         }
-        let ended_at = self.note(ENDED_AT).and_then(|time| time.parse().ok()).unwrap_or(self.now);
+        let (ended_at, kept) = (ended_at(&self.job).unwrap_or(self.now), kept(self.requests.kind));
         let after = |time| ended_at.checked_add(time).unwrap_or(ended_at);
         let is_fetched =
             lost.is_none() && self.now < after(FETCH) && self.pod.as_ref().is_some_and(state::serves_results);
@@ -97,10 +108,24 @@ impl Run<'_> {
         } else if self.job.finalizers().iter().any(|name| name == FINALIZER) {
             let others: Vec<&String> = self.job.finalizers().iter().filter(|name| *name != FINALIZER).collect();
             self.requests.patch(&self.job, json!({"metadata": {"finalizers": others}})).await?;
-        } else if after(KEPT) <= self.now {
+        } else if after(kept) <= self.now {
+            // A runner has no devices to wait for, and its pod would stay for as long as its machine is lost.
+            if let Some(pod) = self.pod.as_ref().filter(|_| self.requests.kind == Kind::Build) {
+                self.requests.delete_now(pod).await?;
+            }
             self.requests.delete(&self.job).await?;
         }
-        Ok(if after(KEPT) <= self.now { RESYNC } else { self.until(after(KEPT)) })
+        Ok(if after(kept) <= self.now { RESYNC } else { self.until(after(kept)) })
+    }
+
+    async fn record_peak(&self) -> Result<(), ApiError> {
+        let Some((key, pod)) = self.origin.peaks.as_ref().zip(self.pod.as_ref()) else { return Ok(()) };
+        match Box::pin(peaks::record(self.requests, key, &self.origin.uid, pod, self.now)).await {
+            // It must not keep the hat on.
+            Err(error) if error.is_permanent() => tracing::warn!(key, %error, "failed to keep the peak of a build"),
+            recorded => recorded?,
+        }
+        Ok(())
     }
 
     fn note(&self, name: &str) -> Option<&str> {
@@ -130,10 +155,7 @@ impl Run<'_> {
                 return Ok(Some(state::recorded(&record.spec)));
             }
         }
-        let is_worn = self.binding.as_ref().is_some_and(|binding| {
-            let is_active = binding.status.as_ref().is_some_and(|status| status.phase == Phase::Active);
-            is_active && binding.spec.run.is_some() && binding.metadata.deletion_timestamp.is_none()
-        });
+        let is_worn = self.binding.as_ref().is_some_and(state::is_worn);
         let cause = if self.origin.expires_at <= self.now {
             Some(state::TERM_ENDED)
         } else if self.job.metadata.deletion_timestamp.is_some() {

@@ -3,7 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
-use hatrack_api::run::{COMMAND_ENDED, annotation, container};
+use hatrack_api::run::{COMMAND_ENDED, Kind, annotation, container};
 use k8s_openapi::api::core::v1::{ContainerState, ContainerStateTerminated, Pod};
 use kube::ResourceExt;
 use tokio::sync::Notify;
@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::cluster::kubernetes::{Error, Kubernetes};
 use crate::errors;
 use crate::exit::Exit;
-use crate::output::{OutputError, Printer, style};
+use crate::output::{self, OutputError, Printer, style};
 use crate::view::age;
 
 /// Limits of the time between two looks. It grows with the wait.
@@ -29,6 +29,9 @@ pub struct State {
     pub has_job: bool,
     pub cause: Option<String>,
     pub pod: Option<Pod>,
+    pub lacks_results: bool,
+    /// Whether the wearer has asked for the end, whatever the cause says.
+    pub is_interrupted: bool,
 }
 
 impl State {
@@ -63,21 +66,27 @@ impl State {
         self.pod.as_ref().map(ResourceExt::name_any).unwrap_or_default()
     }
 
+    /// ` after 41m`, if the command has ended.
+    pub fn duration(&self) -> String {
+        let times =
+            self.end_of(container::COMMAND).and_then(|end| end.started_at.as_ref().zip(end.finished_at.as_ref()));
+        let times = times.filter(|(start, _)| start.0.as_second() > 0);
+        times.map(|(start, end)| format!(" after {}", age::between(start.0, end.0))).unwrap_or_default()
+    }
+
     /// Prints the last line.
-    pub fn conclude(&self, has_results: bool, printer: &Printer) -> Exit {
+    pub fn conclude(&self, printer: &Printer) -> Exit {
         let cause = self.cause.as_deref().unwrap_or("the controller of runs has not said why");
         let Some(end) = self.end_of(container::COMMAND) else {
             printer.no(&format!("the run has ended: {cause}"));
             return Exit::No;
         };
-        let times = end.started_at.as_ref().zip(end.finished_at.as_ref()).filter(|(start, _)| start.0.as_second() > 0);
-        let time = times.map(|(start, end)| format!(" after {}", age::between(start.0, end.0))).unwrap_or_default();
-        let lack = if has_results { "" } else { ", without all its results" };
+        let (time, lack) = (self.duration(), if self.lacks_results { ", without all its results" } else { "" });
         let text = format!("ended with {}{time}{lack}: {cause}", end.exit_code);
         // A command that handles SIGTERM can end with 0, and a workflow must not take that for the end of its work.
         let exit = match end.exit_code {
             0 if self.cause.as_ref().is_some_and(|cause| !cause.starts_with(COMMAND_ENDED)) => Exit::No,
-            0 if !has_results => Exit::Error,
+            0 if self.lacks_results => Exit::Error,
             0 => Exit::Success,
             code => Exit::Code(code.try_into().unwrap_or(u8::MAX)),
         };
@@ -92,6 +101,7 @@ impl State {
 
 pub struct Job<'a> {
     pub kubernetes: &'a Kubernetes,
+    pub kind: Kind,
     pub printer: &'a Printer,
     /// UID of the binding.
     binding: String,
@@ -103,14 +113,14 @@ pub struct Job<'a> {
 }
 
 impl<'a> Job<'a> {
-    pub fn new(kubernetes: &'a Kubernetes, binding: String, printer: &'a Printer) -> Self {
+    pub fn new(kubernetes: &'a Kubernetes, kind: Kind, binding: String, printer: &'a Printer) -> Self {
         let (was_seen, refused_since, is_unreachable, last_wait, closed) = Default::default();
-        Self { kubernetes, printer, binding, was_seen, refused_since, is_unreachable, last_wait, closed }
+        Self { kubernetes, kind, printer, binding, was_seen, refused_since, is_unreachable, last_wait, closed }
     }
 
     /// Also says why the command has not started, if that is new.
     pub async fn look(&self) -> Result<State, Error> {
-        let job = match self.kubernetes.job_of_run(&self.binding).await {
+        let job = match self.kubernetes.job_of_run(self.kind, &self.binding).await {
             // The wearer's role comes and goes with the Job. But an API server that has just started also knows no role.
             Err(error) if error.lacks_role() && self.was_seen.get() => {
                 let since = self.refused_since.get().unwrap_or_else(Instant::now);
@@ -132,10 +142,10 @@ impl<'a> Job<'a> {
         self.refused_since.set(None);
         let note = |name| job.annotations().get(name).cloned();
         let pod = match note(annotation::POD) {
-            Some(name) => self.kubernetes.pod_of_run(&name).await?,
+            Some(name) => self.kubernetes.pod_of_run(self.kind, &name).await?,
             None => None,
         };
-        let state = State { has_job: true, cause: note(annotation::CAUSE), pod };
+        let state = State { has_job: true, cause: note(annotation::CAUSE), pod, ..State::default() };
         let waits = note(annotation::WAITS).filter(|_| state.cause.is_none() && !state.has_started(container::COMMAND));
         if let Some(waits) = waits.filter(|waits| *waits != self.last_wait.replace(waits.clone())) {
             self.say(&format!("waiting: {waits}"));
@@ -162,7 +172,7 @@ impl<'a> Job<'a> {
                 Err(_) if self.is_unreachable.replace(true) => {}
                 Err(error) => {
                     errors::report(&error.into(), self.printer);
-                    self.printer.note("the run goes on; trying again");
+                    self.printer.note(&format!("the {} goes on; trying again", self.kind.noun()));
                 }
             }
             sleep((began.elapsed() / 50).clamp(POLL.0, POLL.1)).await;
@@ -180,9 +190,13 @@ impl<'a> Job<'a> {
         }
     }
 
-    /// Shows output of the command. It is dropped after the reader has closed the pipe.
+    /// Shows output of the command, or that of a build on stderr. It is dropped after the reader has closed the pipe.
     pub async fn relay(&self, output: &[u8]) -> Result<(), OutputError> {
-        match self.printer.relay(output).await {
+        let relayed = match self.kind {
+            Kind::Command => output::relay(tokio::io::stdout(), output).await,
+            Kind::Build => output::relay(tokio::io::stderr(), output).await,
+        };
+        match relayed {
             Err(error) if error.is_closed_pipe() => self.closed.notify_one(),
             relayed => relayed?,
         }
@@ -194,7 +208,14 @@ impl<'a> Job<'a> {
         self.closed.notified().await;
     }
 
+    pub fn label(&self) -> &'static str {
+        match self.kind {
+            Kind::Command => "run:",
+            Kind::Build => "build:",
+        }
+    }
+
     pub fn say(&self, text: &str) {
-        self.printer.labelled(style::HINT, "run:", text);
+        self.printer.labelled(style::HINT, self.label(), text);
     }
 }

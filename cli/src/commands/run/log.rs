@@ -97,7 +97,7 @@ impl Cursor {
 /// Shows what is new in the log. With `follow`, it goes on until the command or the connection ends. The inner error is that of the connection.
 pub async fn show(job: &Job<'_>, pod: &str, cursor: &mut Cursor, follow: bool) -> anyhow::Result<anyhow::Result<()>> {
     let silent = || Ok(Err(CommandError::failed("failed to read the output: the node does not answer").into()));
-    let mut stream = match timeout(SILENCE, job.kubernetes.log(pod, cursor.rewind(), follow)).await {
+    let mut stream = match timeout(SILENCE, job.kubernetes.log(job.kind, pod, cursor.rewind(), follow)).await {
         Ok(Ok(stream)) => Box::pin(stream),
         Ok(Err(error)) => return Ok(Err(error.into())),
         Err(_) => return silent(),

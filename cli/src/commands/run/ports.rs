@@ -19,6 +19,7 @@ use crate::output::{Printer, style};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 
+#[derive(Default)]
 pub struct Ports(Vec<(TcpListener, u16)>);
 
 impl Ports {

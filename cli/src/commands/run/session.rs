@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use hatrack_api::HatBinding;
-use hatrack_api::run::{RunLimits, STOP_SECONDS, Size, container};
+use hatrack_api::run::{Kind, Run, RunLimits, STOP_SECONDS, Size, container};
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use tokio::time::{sleep, timeout};
@@ -14,7 +14,7 @@ use super::job::{Job, State};
 use super::ports::Ports;
 use super::upload::Upload;
 use super::{log, results, terminal};
-use crate::args::Run;
+use crate::args::RequestOptions;
 use crate::clock;
 use crate::cluster::Cluster;
 use crate::cluster::kubernetes::Kubernetes;
@@ -23,7 +23,7 @@ use crate::commands::wear::wait::{BindingWatch, WaitResult};
 use crate::commands::wear::{heartbeat, release};
 use crate::errors::{self, CommandError};
 use crate::exit::Exit;
-use crate::output::{Printer, lines, style};
+use crate::output::{Printer, lines};
 use crate::view::{age, runs};
 
 /// A controller that runs makes the Job within a fraction of this.
@@ -38,11 +38,26 @@ const BEFORE_TERM_END: SignedDuration = SignedDuration::from_mins(2);
 pub struct Session<'a> {
     pub cluster: &'a Cluster,
     pub kubernetes: &'a Kubernetes,
-    pub options: &'a Run,
+    pub request: &'a RequestOptions,
+    pub mode: Mode<'a>,
     pub binding: &'a HatBinding,
     pub limits: &'a RunLimits,
     pub size: &'a Size,
     pub printer: &'a Printer,
+}
+
+/// What the wearer does beside reading the log.
+#[derive(Default)]
+pub struct Mode<'a> {
+    pub output: Option<&'a Path>,
+    pub tty: bool,
+    pub detach: bool,
+}
+
+pub enum End {
+    /// The last line is still to be printed.
+    Ended(Box<State>),
+    Exit(Exit),
 }
 
 enum Outcome {
@@ -54,13 +69,13 @@ enum Outcome {
 }
 
 impl Session<'_> {
-    pub async fn run(&self, upload: Option<Upload>, ports: Ports, signals: &mut Signals) -> anyhow::Result<Exit> {
-        let job = Job::new(self.kubernetes, self.binding.uid().unwrap_or_default(), self.printer);
+    pub async fn run(&self, upload: Option<&Upload>, ports: Ports, signals: &mut Signals) -> anyhow::Result<End> {
+        let job = Job::new(self.kubernetes, self.kind(), self.binding.uid().unwrap_or_default(), self.printer);
         let is_complete = Cell::new(true);
-        let work = Box::pin(self.work(&job, upload.as_ref(), &ports, signals, &is_complete));
+        let work = Box::pin(self.work(&job, upload, &ports, signals, &is_complete));
         let outcome = heartbeat::during(self.cluster, self.binding, work, self.printer).await;
         if let Ok(Outcome::Detached) = outcome {
-            return self.leave();
+            return self.leave().map(End::Exit);
         }
         // After a signal, the next one gives up at once.
         let patience = if let Ok(Outcome::Interrupted(_)) = outcome { Duration::from_secs(2) } else { Duration::MAX };
@@ -75,8 +90,10 @@ impl Session<'_> {
             self.printer
                 .note(&format!("the hat may still be worn: `hatrack release {}` takes it off", self.arguments()));
         }
-        Ok(match outcome? {
-            Outcome::Ended(state) => state.conclude(is_complete.get(), self.printer),
+        Ok(End::Exit(match outcome? {
+            Outcome::Ended(state) => {
+                return Ok(End::Ended(State { lacks_results: !is_complete.get(), ..*state }.into()));
+            }
             Outcome::Refused(reason) => {
                 self.printer.no(&reason);
                 Exit::No
@@ -86,7 +103,11 @@ impl Session<'_> {
                 Exit::Code(code)
             }
             Outcome::Detached => Exit::Success,
-        })
+        }))
+    }
+
+    fn kind(&self) -> Kind {
+        self.binding.spec.run.as_ref().map_or(Kind::Command, Run::kind)
     }
 
     /// Leaves the run to the cluster.
@@ -100,7 +121,7 @@ impl Session<'_> {
     }
 
     fn arguments(&self) -> String {
-        let namespace = self.options.request.namespace.as_ref().map(|namespace| format!("-n {namespace} "));
+        let namespace = self.request.namespace.as_ref().map(|namespace| format!("-n {namespace} "));
         namespace.unwrap_or_default() + &self.binding.name_any()
     }
 
@@ -113,8 +134,8 @@ impl Session<'_> {
         signals: &mut Signals,
         is_complete: &Cell<bool>,
     ) -> anyhow::Result<Outcome> {
-        let mut watch = BindingWatch::open(self.cluster, self.binding, self.printer)?.labelled("run:");
-        let worn = match watch.until_active(self.options.request.timeout, signals).await? {
+        let mut watch = BindingWatch::open(self.cluster, self.binding, self.printer)?.labelled(job.label());
+        let worn = match watch.until_active(self.request.timeout, signals).await? {
             WaitResult::Active(binding) => binding,
             WaitResult::Interrupted(code) => return Ok(Outcome::Interrupted(code)),
             // A short command can be over before a slow watch has shown the hat.
@@ -123,7 +144,7 @@ impl Session<'_> {
             }
             WaitResult::NotGranted(reason) => return Ok(Outcome::Refused(reason)),
         };
-        self.announce(&worn);
+        job.say(&self.announcement(&worn));
         // The controller tells why a run has ended. Without it, the run cannot outlast the hat for long either.
         let hat_ends = async {
             let reason = watch.until_ended().await;
@@ -137,7 +158,7 @@ impl Session<'_> {
             reason = &mut hat_ends => return Ok(Outcome::Refused(reason)),
             code = signals.next() => return Ok(Outcome::Interrupted(code)),
         };
-        if self.options.detach && state.end_of(container::FILES).is_some_and(|end| end.exit_code == 0) {
+        if self.mode.detach && state.end_of(container::FILES).is_some_and(|end| end.exit_code == 0) {
             self.kubernetes.end_heartbeat(self.binding).await?;
             return Ok(Outcome::Detached);
         }
@@ -151,7 +172,7 @@ impl Session<'_> {
             _ = fetched.map_err(|error| errors::report(&error, self.printer));
         };
         let output = async {
-            let state = if self.options.tty {
+            let state = if self.mode.tty {
                 Box::pin(terminal::attach(job, state)).await
             } else {
                 log::follow(job, state).await
@@ -160,7 +181,7 @@ impl Session<'_> {
         };
         tokio::pin!(output);
         let before_term_ends = async {
-            if let Some((folder, time)) = self.options.output.as_ref().zip(last_copy(&worn)) {
+            if let Some((folder, time)) = self.mode.output.zip(last_copy(&worn)) {
                 clock::sleep_until(time).await;
                 job.say("the term ends soon: copying the results so far");
                 fetch(folder).await;
@@ -184,11 +205,14 @@ impl Session<'_> {
             never = ports.serve(job, &pod) => match never {},
         };
         if first.is_none() {
-            let copies = if self.options.output.is_some() { "copying the results so far, then " } else { "" };
-            job.say(&format!("{copies}stopping the command; Ctrl-C now returns at once"));
+            let copies = if self.mode.output.is_some() { "copying the results so far, then " } else { "" };
+            job.say(&format!(
+                "{copies}stopping the {}; Ctrl-C now returns at once",
+                if job.kind == Kind::Build { "build" } else { "command" }
+            ));
         }
         let last = async {
-            if let Some(folder) = &self.options.output {
+            if let Some(folder) = self.mode.output {
                 fetch(folder).await;
             }
             if let Some(state) = first {
@@ -199,7 +223,10 @@ impl Session<'_> {
             let late = || {
                 Outcome::Refused("the hat is off, and the machine has not reported the end of the command".to_owned())
             };
-            stopped.map_or_else(|_| Ok(late()), |state| Ok(Outcome::Ended(state?.into())))
+            stopped.map_or_else(
+                |_| Ok(late()),
+                |state| Ok(Outcome::Ended(State { is_interrupted: true, ..state? }.into())),
+            )
         };
         tokio::select! {
             outcome = last => outcome,
@@ -208,34 +235,37 @@ impl Session<'_> {
     }
 
     /// `trainer-x7k2p on gpu-1 with gpu-0, gpu-1; cpu 8, memory 32Gi; for at most 8h`.
-    fn announce(&self, worn: &HatBinding) {
+    fn announcement(&self, worn: &HatBinding) -> String {
         let status = worn.status.clone().unwrap_or_default();
         let node = status.node_name.map(|node| format!(" on {node}")).unwrap_or_default();
         let devices =
             if status.devices.is_empty() { String::new() } else { format!(" with {}", runs::some(&status.devices)) };
         let term =
             status.expires_at.map(|end| format!("; for at most {}", age::between(clock::now().min(end.0), end.0)));
-        let text = format!("{}{node}{devices}; {}{}", worn.name_any(), runs::size(self.size), term.unwrap_or_default());
-        self.printer.labelled(style::HINT, "run:", &text);
+        format!("{}{node}{devices}; {}{}", worn.name_any(), runs::size(self.size), term.unwrap_or_default())
     }
 
     /// Waits until the command has started or never will; for a detached run, until the files are there.
     async fn start(&self, job: &Job<'_>, upload: Option<&Upload>) -> anyhow::Result<State> {
         let exists = || job.until(|state| state.has_job);
         if timeout(CONTROLLER_IS_LATE, exists()).await.ok().transpose()?.is_none() {
-            job.say("waiting for the controller of runs");
+            let noun = self.kind().noun();
+            job.say(&format!("waiting for the controller of {noun}s"));
             timeout(Duration::from_secs(self.limits.start_limit().unsigned_abs()), exists()).await.map_err(
                 |_| {
-                    let hint =
-                        "ask an administrator to look at `kubectl logs -n society-system deployment/hatrack-runs`";
-                    CommandError::failed("the controller of runs has made no Job, or no Role that lets you read it")
-                        .with_hint(hint)
+                    let hint = format!(
+                        "ask an administrator to look at `kubectl logs -n society-system deployment/hatrack-{noun}s`"
+                    );
+                    CommandError::failed(format!(
+                        "the controller of {noun}s has made no Job, or no Role that lets you read it"
+                    ))
+                    .with_hint(hint)
                 },
             )??;
         }
         if let Some(upload) = upload {
             let state = upload.send(job).await?;
-            if self.options.detach {
+            if self.mode.detach {
                 return Ok(state);
             }
         }

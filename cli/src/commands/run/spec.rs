@@ -1,6 +1,6 @@
 //! `spec.run` of a request. What the hat would never admit is refused here.
 
-use hatrack_api::run::{Run, RunLimits};
+use hatrack_api::run::{Run, RunLimits, Variable};
 
 use crate::args;
 use crate::errors::CommandError;
@@ -16,16 +16,12 @@ pub fn of(options: &args::Run, hat: &str, limits: &RunLimits) -> Result<Run, Com
             .ok_or_else(|| CommandError::refused(format!("the hat {hat} has no default image"), images()))?
             .to_owned(),
     };
-    let mut env = options.env.clone();
-    // The last value counts.
-    env.reverse();
-    env.sort_by(|one, other| one.name.cmp(&other.name));
-    env.dedup_by(|one, other| one.name == other.name);
     let run = Run {
         image,
         size: options.size.clone().or_else(|| Some(limits.sizes.first()?.name.clone())).unwrap_or_default(),
         command: options.command.clone(),
-        env,
+        build: None,
+        env: last_values(&options.env),
         files: None,
         output: options.output.as_ref().map(|path| path.display().to_string()),
         ports: options.port.iter().map(|forward| forward.remote.into()).collect(),
@@ -35,6 +31,14 @@ pub fn of(options: &args::Run, hat: &str, limits: &RunLimits) -> Result<Run, Com
     let hint =
         if limits.allows(&run.image) { format!("use `--size` with one of: {}", runs::sizes(limits)) } else { images() };
     Err(CommandError::refused(reason, hint))
+}
+
+/// Each variable once, by name.
+pub fn last_values(variables: &[Variable]) -> Vec<Variable> {
+    let mut variables: Vec<Variable> = variables.iter().rev().cloned().collect();
+    variables.sort_by(|one, other| one.name.cmp(&other.name));
+    variables.dedup_by(|one, other| one.name == other.name);
+    variables
 }
 
 /// The image that the hat allows under a short name: `detect:3` for `example.org/ml/*` or `example.org/ml/detect:3`.

@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 use std::fs::File;
-use std::io::{BufWriter, Read, Seek};
+use std::io::{BufWriter, Read, Seek, Write};
 use std::path::Path;
 use std::time::Duration;
 
@@ -11,7 +11,8 @@ use hatrack_api::run::{Files, MAX_FILES, container};
 use tokio::time::sleep;
 
 use super::job::{Job, State};
-use crate::archive::{Digested, pack, select};
+use crate::archive::select::{self, Selection};
+use crate::archive::{Digested, pack};
 use crate::args::Run;
 use crate::errors::{self, CommandError};
 use crate::output::{Printer, style};
@@ -28,32 +29,46 @@ pub struct Upload {
     archive: File,
 }
 
+/// Refuses `/` and the home folder.
+pub fn must_be_project(root: &Path, command: &str, hint: &str) -> Result<(), CommandError> {
+    let home = std::env::home_dir().and_then(|home| home.canonicalize().ok());
+    if root == Path::new("/") || home.is_some_and(|home| home == root) {
+        let message = format!("`hatrack {command}` would send all of {}, with any keys in it", root.display());
+        return Err(CommandError::refused(message, hint));
+    }
+    Ok(())
+}
+
 impl Upload {
     pub fn pack(options: &Run, printer: &Printer) -> anyhow::Result<Self> {
         let root = std::env::current_dir().context("failed to find the current folder")?;
-        if root == Path::new("/")
-            || std::env::home_dir().and_then(|home| home.canonicalize().ok()).is_some_and(|home| home == root)
-        {
-            let message = format!("`hatrack run` would send all of {}, with any keys in it", root.display());
-            return Err(CommandError::refused(message, "go to the folder of your project, or use `--no-files`").into());
-        }
+        must_be_project(&root, "run", "go to the folder of your project, or use `--no-files`")?;
         let selection =
             select::of_project(&root, &options.include, options.output.as_deref(), MAX_FILES.unsigned_abs())?;
-        let mut archive = tempfile::tempfile().context("failed to create the archive in TMPDIR")?;
-        pack(&root, &selection.paths, BufWriter::with_capacity(1 << 16, &archive))?;
-        let bytes = archive.stream_position()?;
-        if bytes > MAX_FILES.unsigned_abs() {
-            return Err(selection.too_large(MAX_FILES.unsigned_abs()).into());
-        }
-        archive.rewind()?;
-        let files = Files { sha256: Digested::new(&archive).finish()?, bytes: bytes.try_into()? };
+        let upload = Self::write(&selection, |writer| pack(&root, &selection.paths, writer))?;
+        let bytes = upload.files.bytes.unsigned_abs();
         let left_out =
             match if options.only_prints { selection.left_out.join(", ") } else { runs::some(&selection.left_out) } {
                 names if names.is_empty() => names,
                 names => format!("; left out, unless you `--include` them: {names}"),
             };
         printer.labelled(style::HINT, "run:", &format!("{}{left_out}", runs::files(selection.files, bytes)));
-        Ok(Self { files, archive })
+        Ok(upload)
+    }
+
+    /// `pack` writes the archive of the selection.
+    pub fn write(
+        selection: &Selection,
+        pack: impl FnOnce(&mut dyn Write) -> anyhow::Result<()>,
+    ) -> anyhow::Result<Self> {
+        let mut archive = tempfile::tempfile().context("failed to create the archive in TMPDIR")?;
+        pack(&mut BufWriter::with_capacity(1 << 16, &archive))?;
+        let bytes = archive.stream_position()?;
+        if bytes > MAX_FILES.unsigned_abs() {
+            return Err(selection.too_large(MAX_FILES.unsigned_abs()).into());
+        }
+        archive.rewind()?;
+        Ok(Self { files: Files { sha256: Digested::new(&archive).finish()?, bytes: bytes.try_into()? }, archive })
     }
 
     /// Ends when the pod has the files, or the run has ended. The controller limits the time.
@@ -94,7 +109,7 @@ impl Upload {
                 sent.set(sent.get() + chunk.len() as u64);
                 (failure.is_none() && !chunk.is_empty()).then_some(chunk)
             });
-            match (job.kubernetes.send_files(pod, chunks).await, failure) {
+            match (job.kubernetes.send_files(job.kind, pod, chunks).await, failure) {
                 (_, Some(error)) => return anyhow::Error::new(error).context("failed to read the archive"),
                 (Ok(_), None) => return std::future::pending().await,
                 (Err(error), None) if !error.is_transient() && !error.lacks_role() => return error.into(),

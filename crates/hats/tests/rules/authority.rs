@@ -153,7 +153,11 @@ fn scope_depends_on_namespaces_and_quorum() {
         (json!([]), false, named(&["default"])),
         (json!([]), true, vec![Scope::Cluster]),
         (json!(["b", "a"]), true, named(&["a", "b"])),
-        (json!(["kube-system", "society-system", "society-runs", "a"]), false, named(&["a"])),
+        (
+            json!(["kube-system", "society-system", "society-runs", "society-builds", "society-registry", "a"]),
+            false,
+            named(&["a"]),
+        ),
     ] {
         let mut stage = Stage::new();
         stage.hat("some", json!({"authority": {"rules": rules, "namespaces": namespaces}, "throttles": {"quorumGated": gated, "quorumSize": 1}}));

@@ -160,10 +160,13 @@ async fn a_grant_adds_nothing_to_the_roles_of_people() {
 async fn no_grant_is_in_a_system_namespace() {
     let plane = installed().await;
     let [operator, _] = operators(&plane).await;
-    let runs = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "society-runs"}});
-    // Another test may have created it.
-    _ = Caller::administrator(&plane).await.create(&runs).await;
-    for namespace in ["kube-system", "kube-public", "kube-node-lease", "society-system", "society-runs"] {
+    let optional = ["society-runs", "society-builds", "society-registry"];
+    for name in optional {
+        let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}});
+        // Another test may have created it.
+        _ = Caller::administrator(&plane).await.create(&namespace).await;
+    }
+    for namespace in ["kube-system", "kube-public", "kube-node-lease", "society-system"].into_iter().chain(optional) {
         let name = grant_name();
         for mut grant in [role(&name, reading_pods()), role_binding(&name, &name)] {
             grant["metadata"]["namespace"] = json!(namespace);

@@ -128,10 +128,13 @@ async fn workload_controller_writes_only_its_own_objects() {
         json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": name, "namespace": namespace, "labels": labels},
             "spec": {"selector": {"matchLabels": {"a": "b"}}, "template": {"metadata": {"labels": {"a": "b"}}, "spec": pod}}})
     };
-    let runs = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "society-runs"}});
-    // Another test may have created it.
-    _ = Caller::administrator(&plane).await.create(&runs).await;
-    for system in ["kube-system", "society-system", "society-runs"] {
+    let optional = ["society-runs", "society-builds", "society-registry"];
+    for name in optional {
+        let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}});
+        // Another test may have created it.
+        _ = Caller::administrator(&plane).await.create(&namespace).await;
+    }
+    for system in ["kube-system", "society-system"].into_iter().chain(optional) {
         controller.create(&deployment(system, &ours, &name)).await.is_forbidden("in a system namespace");
     }
     controller.create(&deployment(NAMESPACE, &ours, "other")).await.is_forbidden("service account of the same name");

@@ -1,0 +1,154 @@
+//! `hatrack build`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use hatrack_api::build::{MAX_TAG, Platform, TAG};
+use hatrack_api::run::Variable;
+use regex::Regex;
+
+use super::options::ClusterOptions;
+use super::run::variable;
+use super::values::{duration, duration_between, object_name};
+use super::wear::RequestOptions;
+
+/// Build an image in the cluster, and push it to the cluster's registry.
+///
+/// Requests the hat, sends the files that .dockerignore does not exclude, and builds the Dockerfile on a runner that exists only for this
+/// build. BuildKit's output goes to stderr, and the digest to stdout. A build that runs out of memory is tried once more, at the next size.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  hatrack build -t app:1.4 .
+  hatrack build -t detect:3 --platform linux/arm64 -f docker/Dockerfile .
+  hatrack build --check")]
+pub struct Build {
+    /// Folder with the files of the build
+    #[arg(value_name = "CONTEXT", default_value = ".", conflicts_with = "check")]
+    pub context: PathBuf,
+
+    /// Name of the image below the hat's folder of the registry; can be given up to 8 times
+    #[arg(short, long, value_name = "NAME[:TAG]", value_parser = tag, required_unless_present = "check")]
+    pub tag: Vec<String>,
+
+    /// The Dockerfile [default: CONTEXT/Dockerfile]
+    #[arg(short, long, value_name = "PATH")]
+    pub file: Option<PathBuf>,
+
+    /// The stage to build [default: the last]
+    #[arg(long, value_name = "STAGE")]
+    pub target: Option<String>,
+
+    /// Set a build argument; everybody who may read bindings can read it
+    #[arg(long, value_name = "NAME=VALUE", value_parser = variable)]
+    pub build_arg: Vec<Variable>,
+
+    /// `linux/amd64`, `linux/arm64` or both [default: that of most machines]
+    #[arg(long, value_name = "PLATFORM,...", value_delimiter = ',', value_parser = platform)]
+    pub platform: Vec<Platform>,
+
+    /// Run each step, although the cache has its result
+    #[arg(long)]
+    pub no_cache: bool,
+
+    /// Size of the runner, by its name in the hat [default: from hatrack.toml, earlier builds or the language]
+    #[arg(long, value_name = "NAME")]
+    pub size: Option<String>,
+
+    /// Name of the hat
+    #[arg(long, value_name = "HAT", default_value = "builder", value_parser = object_name)]
+    pub hat: String,
+
+    /// Maximum time to wait for the hat, such as `90s` or `10m`; unlimited if not given
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    pub timeout: Option<Duration>,
+
+    /// How long the build goes on while this computer sleeps or is cut off, from 5s to 24h [default: 2m]
+    #[arg(long, value_name = "DURATION", value_parser = duration_between("5s", "24h"))]
+    pub grace: Option<Duration>,
+
+    /// Namespace of the binding [default: that of the kubeconfig]
+    #[arg(short, long, value_name = "NAME", value_parser = object_name)]
+    pub namespace: Option<String>,
+
+    /// Only print what would be built, with the digest of the files
+    #[arg(long = "dry-run")]
+    pub only_prints: bool,
+
+    /// Check the registry and the runner's image, look for runners that were left, and make a small build
+    #[arg(long, conflicts_with_all = ["tag", "file", "target", "build_arg", "no_cache", "only_prints"])]
+    pub check: bool,
+
+    #[command(flatten)]
+    pub cluster: ClusterOptions,
+}
+
+impl Build {
+    pub fn request(&self) -> RequestOptions {
+        let (hat, namespace) = (self.hat.clone(), self.namespace.clone());
+        RequestOptions {
+            hat,
+            namespace,
+            timeout: self.timeout,
+            grace: self.grace,
+            node: None,
+            devices: Vec::new(),
+            name: None,
+        }
+    }
+}
+
+fn tag(text: &str) -> Result<String, String> {
+    if text.split_once('/').is_some_and(|(host, _)| host == "localhost" || host.contains(['.', ':'])) {
+        return Err("must have no registry: the image goes to the cluster's, as in `app:1.4`".to_owned());
+    }
+    let tag = if text.contains(':') { text.to_owned() } else { format!("{text}:latest") };
+    if !Regex::new(TAG).is_ok_and(|pattern| pattern.is_match(&tag)) {
+        return Err("must be like `app:1.4` or `team/app`: a name of lower-case letters and digits with `.`, `_` or `-` between \
+            them, and a tag that may also have capitals"
+            .to_owned());
+    }
+    if tag.len() > MAX_TAG {
+        return Err(format!("must have at most {MAX_TAG} characters"));
+    }
+    Ok(tag)
+}
+
+fn platform(text: &str) -> Result<Platform, String> {
+    match text.trim_start_matches("linux/") {
+        "amd64" => Ok(Platform::Amd64),
+        "arm64" | "arm64/v8" => Ok(Platform::Arm64),
+        _ => Err("must be `linux/amd64` or `linux/arm64`".to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tags_and_platforms_are_checked() {
+        assert_eq!(tag("team/my-app").as_deref(), Ok("team/my-app:latest"));
+        assert_eq!(tag("a.b:V_1.4").as_deref(), Ok("a.b:V_1.4"));
+        let long = "a".repeat(MAX_TAG);
+        for bad in [
+            "",
+            "App",
+            "a:",
+            ":1",
+            "a:1:2",
+            "a,b",
+            "a:1\n",
+            "../a",
+            "a//b",
+            "a@sha256:0",
+            "example.org/a",
+            "a:5000/b",
+            &long,
+        ] {
+            assert!(tag(bad).is_err(), "{bad}");
+        }
+        assert!(platform("linux/riscv64").is_err());
+    }
+}

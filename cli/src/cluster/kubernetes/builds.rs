@@ -1,0 +1,40 @@
+//! Reads what the component for builds lets everybody read.
+
+use std::collections::BTreeMap;
+
+use hatrack_api::build::{self, Status};
+use k8s_openapi::api::core::v1::ConfigMap;
+use kube::Api;
+
+use super::{Error, Kubernetes, failed};
+
+const STATUS: &str = "/api/v1/namespaces/society-registry/services/registry:tokens/proxy/status";
+
+impl Kubernetes {
+    /// The peaks of earlier builds by their keys, or `None` if the component is not installed.
+    pub async fn peaks(&self) -> Result<Option<BTreeMap<String, String>>, Error> {
+        let found = Api::<ConfigMap>::namespaced(self.client.clone(), build::NAMESPACE).get_opt(build::PEAKS).await;
+        match found.map_err(failed("look for the component for builds")) {
+            Err(error) if error.lacks_role() => Ok(None),
+            found => Ok(found?.map(|peaks| peaks.data.unwrap_or_default())),
+        }
+    }
+
+    /// Asks the token service, through the API server.
+    pub async fn registry_status(&self) -> Result<Status, Error> {
+        let asked = async {
+            self.client.request(http::Request::get(STATUS).body(Vec::new()).map_err(kube::Error::HttpError)?).await
+        };
+        match asked.await {
+            Err(kube::Error::Api(status)) if status.message.starts_with("no endpoints available") => {
+                let away = || "the registry's pod is not ready".to_owned();
+                Ok(Status {
+                    registry: Err("its pod is not ready".to_owned()),
+                    runner_age: Err(away()),
+                    left: Err(away()),
+                })
+            }
+            answer => answer.map_err(failed("ask the token service of the registry")),
+        }
+    }
+}

@@ -1,0 +1,154 @@
+//! What `hatrack build --check` and the alerts read. It does not come from the controller of builds, which leaves runners when it is down.
+
+use std::time::Duration;
+
+use anyhow::Context;
+use hatrack_api::build::{self, Build, GOLDEN, RUNNER, Status};
+use hatrack_api::run;
+use hatrack_service::log::chain;
+use http::{Method, StatusCode};
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::api::batch::v1::Job;
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt;
+use kube::api::ListParams;
+use reqwest::{Client, Response, Url};
+use serde_json::Value;
+use tokio::time::timeout;
+
+use super::access::{Access, grant};
+use super::key::Key;
+use crate::api_error::ApiError;
+use crate::runs::{self, Origin, Requests};
+
+pub const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+
+/// The time for each finding. Prometheus waits for 10 s.
+const TIMEOUT: Duration = Duration::from_secs(8);
+
+/// How late the controller or a machine may be with the end of a runner.
+const LATE: SignedDuration = SignedDuration::from_mins(3);
+
+pub struct Inspector {
+    client: Client,
+    registry: Url,
+}
+
+impl Inspector {
+    pub fn new(registry: &Url) -> anyhow::Result<Self> {
+        let client = Client::builder().no_proxy().tls_certs_only([]).build().context("failed to set up HTTP")?;
+        Ok(Self { client, registry: registry.clone() })
+    }
+
+    pub async fn status(&self, key: &Key, requests: &Requests) -> Status {
+        let (registry, runner_age, left) = tokio::join!(
+            finding(self.guards_golden(key)),
+            finding(self.runner_age(key)),
+            finding(async { left_runners(requests).await.map_err(|error| anyhow::anyhow!(chain(&error))) }),
+        );
+        Status { registry, runner_age, left }
+    }
+
+    async fn send(&self, method: Method, path: &str, key: &Key, access: &[Access]) -> anyhow::Result<Response> {
+        let request = self.client.request(method, self.registry.join(&format!("v2/{path}"))?);
+        let sent = request.bearer_auth(key.issue(access, Timestamp::now()).token).send().await;
+        sent.map_err(reqwest::Error::without_url).context("zot does not answer")
+    }
+
+    async fn guards_golden(&self, key: &Key) -> anyhow::Result<()> {
+        let ordinary = Build { tags: vec![RUNNER.to_owned()], ..Build::default() }.repositories("builder");
+        let access = grant(&format!("scope=repository:{}:pull,push", runner().0), &ordinary);
+        let status = self.send(Method::GET, "", key, &access).await?.status();
+        anyhow::ensure!(status.is_success(), "zot answers a token of its token service with {status}");
+        let status = self.send(Method::POST, &format!("{}/blobs/uploads/", runner().0), key, &access).await?.status();
+        anyhow::ensure!(
+            status == StatusCode::UNAUTHORIZED,
+            "zot answers a push of any build to {GOLDEN}/ with {status}"
+        );
+        Ok(())
+    }
+
+    async fn runner_age(&self, key: &Key) -> anyhow::Result<Option<i64>> {
+        let (repository, tag) = runner();
+        let access = grant(&format!("scope=repository:{repository}:pull"), &[]);
+        let read = async |path: String| {
+            let answer = self.send(Method::GET, &format!("{repository}/{path}"), key, &access).await?;
+            if answer.status() == StatusCode::NOT_FOUND {
+                return anyhow::Ok(None);
+            }
+            Ok(Some(serde_json::from_slice::<Value>(&answer.error_for_status()?.bytes().await?)?))
+        };
+        let Some(mut manifest) = read(format!("manifests/{tag}")).await? else { return Ok(None) };
+        if let Some(first) = manifest["manifests"][0]["digest"].as_str() {
+            manifest = read(format!("manifests/{first}")).await?.unwrap_or_default();
+        }
+        let config = manifest["config"]["digest"].as_str().context("the image is incomplete")?;
+        let config = read(format!("blobs/{config}")).await?.unwrap_or_default();
+        let created: Timestamp = config["created"].as_str().context("the image has no date")?.parse()?;
+        Ok(Some(Timestamp::now().as_second() - created.as_second()))
+    }
+}
+
+/// Repository and tag of the runner's image.
+fn runner() -> (String, &'static str) {
+    let (name, tag) = RUNNER.split_once(':').unwrap_or_default();
+    (build::path(GOLDEN, name), tag)
+}
+
+async fn finding<T>(work: impl Future<Output = anyhow::Result<T>>) -> Result<T, String> {
+    let done = timeout(TIMEOUT, Box::pin(work)).await.map_err(|_| format!("there is no answer within {TIMEOUT:?}"))?;
+    done.map_err(|error| format!("{error:#}"))
+}
+
+async fn left_runners(requests: &Requests) -> Result<Vec<String>, ApiError> {
+    // The pods first: the Job of each exists by then.
+    let pods = requests.list::<Pod>(&ListParams::default()).await?;
+    let (jobs, now) = (requests.list::<Job>(&ListParams::default()).await?, Timestamp::now());
+    let mut left = Vec::new();
+    for pod in pods {
+        let name = pod.labels().get(run::LABEL).map(|binding| run::name_of(binding));
+        let job = jobs.iter().find(|job| job.metadata.name == name);
+        let is_left = match (job.and_then(runs::ended_at), job.and_then(Origin::of)) {
+            (Some(end), _) if runs::is_over(&pod) => now.duration_since(end) > runs::kept(run::Kind::Build) + LATE,
+            (Some(end), _) => now.duration_since(end) > LATE,
+            (None, Some(origin)) => requests.worn(&origin).await?.is_none(),
+            (None, None) => true,
+        };
+        left.extend(is_left.then(|| pod.name_any()));
+    }
+    Ok(left)
+}
+
+/// A finding that is unknown is NaN.
+pub fn metrics(status: &Status) -> String {
+    let age = status.runner_age.as_ref().map(|age| age.map_or_else(|| "+Inf".to_owned(), |age| age.to_string()));
+    let gauges = [
+        (
+            "up",
+            "1 if zot answers, and refuses the push of an ordinary build to golden/",
+            Ok(u8::from(status.registry.is_ok()).to_string()),
+        ),
+        ("runner_age_seconds", "Age of the runner's image, +Inf without one", age),
+        ("left_runners", "Pods of builds that should be gone", status.left.as_ref().map(|left| left.len().to_string())),
+    ];
+    let families = gauges.map(|(name, help, value)| {
+        let (name, value) = (format!("hatrack_registry_{name}"), value.unwrap_or_else(|_| "NaN".to_owned()));
+        format!("# HELP {name} {help}.\n# TYPE {name} gauge\n{name} {value}\n")
+    });
+    families.concat() + "# EOF\n"
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_unknown_is_no_zero() {
+        let text = metrics(&Status { registry: Err(String::new()), runner_age: Ok(None), left: Err(String::new()) });
+        let samples: Vec<&str> = text.lines().filter(|line| !line.starts_with('#')).collect();
+        assert_eq!(
+            samples.join(", "),
+            "hatrack_registry_up 0, hatrack_registry_runner_age_seconds +Inf, hatrack_registry_left_runners NaN"
+        );
+    }
+}

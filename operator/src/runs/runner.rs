@@ -1,0 +1,67 @@
+//! Makes the pod of a run that of a build. `runner.sh` is its command.
+
+use hatrack_api::build::{self, Build, REGISTRY};
+use serde_json::{Value, json};
+
+use super::container::{literal, push};
+
+/// How long a runner waits for a machine that is lost, before Kubernetes evicts it.
+const LOST_SECONDS: u32 = 60;
+
+/// The shortest lifetime that Kubernetes gives a token.
+const MIN_TOKEN_SECONDS: i64 = 600;
+
+/// `seconds` is the term of the hat.
+pub fn adapt(pod: &mut Value, hat: &str, build: &Build, seconds: i64) {
+    let architectures: Vec<&str> = build.platforms.iter().map(|platform| platform.architecture()).collect();
+    // Builds of other platforms or stages would replace each other's cache.
+    let variant: Vec<&str> = architectures.iter().copied().chain(build.target.as_deref()).collect();
+    let variables = [
+        ("REGISTRY", REGISTRY.to_owned()),
+        ("TOKENS", build::TOKENS.to_owned()),
+        ("CACHE", format!("{}:{}", build.cache(hat), variant.join("-"))),
+    ];
+    let command = ["sh", "-c", include_str!("runner.sh"), "runner"].map(String::from).into_iter();
+    let runner = &mut pod["containers"][0];
+    runner["command"] = command.chain(arguments(hat, build)).map(|word| literal(&word)).collect();
+    runner["env"] = variables.iter().map(|(name, value)| json!({"name": name, "value": value})).collect();
+    runner["securityContext"] = json!({"privileged": true, "runAsUser": 0, "runAsGroup": 0});
+    // BuildKit needs a volume for its layers, because overlayfs cannot be stacked.
+    let folders = [("layers", "/var/lib/buildkit"), ("own", "/run/runner"), ("account", "/run/account")];
+    for (name, path) in folders {
+        push(&mut runner["volumeMounts"], json!({"name": name, "mountPath": path}));
+    }
+    // BuildKit reads it once. The token service accepts it only while the hat is worn.
+    let token = json!({"path": "token", "audience": REGISTRY, "expirationSeconds": seconds + MIN_TOKEN_SECONDS});
+    for volume in [
+        json!({"name": "layers", "emptyDir": {}}),
+        json!({"name": "own", "emptyDir": {"medium": "Memory"}}),
+        json!({"name": "account", "projected": {"sources": [{"serviceAccountToken": token}]}}),
+    ] {
+        push(&mut pod["volumes"], volume);
+    }
+    pod["serviceAccountName"] = json!(build::RUNNER_ACCOUNT);
+    pod["hostUsers"] = json!(false);
+    // All of BuildKit then ends with the script.
+    pod["shareProcessNamespace"] = json!(false);
+    let fits = json!({"key": "kubernetes.io/arch", "operator": "In", "values": architectures});
+    let nodes = json!({"nodeSelectorTerms": [{"matchExpressions": [fits]}]});
+    pod["affinity"] = json!({"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": nodes}});
+    pod["tolerations"] = json!(["not-ready", "unreachable"].map(|taint| {
+        json!({"key": format!("node.kubernetes.io/{taint}"), "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": LOST_SECONDS})
+    }));
+}
+
+/// The arguments of `buildctl build`. The schema lets no comma or quote into a tag.
+fn arguments(hat: &str, build: &Build) -> Vec<String> {
+    let images: Vec<String> = build.tags.iter().map(|tag| build::image(hat, tag)).collect();
+    let platforms: Vec<String> = build.platforms.iter().map(ToString::to_string).collect();
+    let mut arguments = vec![
+        format!(r#"--output=type=image,"name={}",push=true,oci-mediatypes=true"#, images.join(",")),
+        format!("--opt=platform={}", platforms.join(",")),
+    ];
+    arguments.extend(build.target.iter().map(|target| format!("--opt=target={target}")));
+    arguments.extend(build.args.iter().map(|arg| format!("--opt=build-arg:{}={}", arg.name, arg.value)));
+    arguments.extend(build.no_cache.then(|| "--no-cache".to_owned()));
+    arguments
+}
