@@ -5,6 +5,12 @@
   lib,
   pkgs,
 }:
+# `environment` has the variables of the script that name the controller.
+{
+  description,
+  environment,
+  script ? ../modules/kubernetes/workloads.sh,
+}:
 let
   apply = pkgs.writeShellApplication {
     name = "hatrack-workloads";
@@ -16,11 +22,9 @@ let
       pkgs.jq
       pkgs.kubectl
     ];
-    text = builtins.readFile ../modules/kubernetes/workloads.sh;
+    text = builtins.readFile script;
   };
 in
-# `environment` has the variables of the script that name the controller.
-{ description, environment }:
 {
   inherit description;
   wantedBy = [ "multi-user.target" ];

@@ -79,6 +79,7 @@ rec {
         // import ./monitoring-facts.nix host.config
         // {
           inherit (host.config.hatrack.cluster) founder network;
+          builds = host.config.hatrack.society.builds.shared;
           enablesRuns = host.config.hatrack.society.runs.enable;
           runsAgents = with host.config.hatrack.society.agents; enable && workloads;
           stores = with host.config.hatrack; k3s.enable && longhorn.enable && longhorn.storage;

@@ -17,6 +17,7 @@ rec {
   ports = {
     relay = 9473;
     collector = 9474;
+    registry = 9475;
   };
 
   isV6 = lib.hasInfix ":";

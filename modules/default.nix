@@ -6,6 +6,7 @@ let
     agent = ./agent/agent.nix;
     argocd = ./kubernetes/argocd.nix;
     base = ./host/base.nix;
+    builds = ./kubernetes/builds.nix;
     cilium = ./kubernetes/cilium.nix;
     cluster = ./host/cluster.nix;
     control-plane = ./classes/control-plane.nix;

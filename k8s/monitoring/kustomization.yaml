@@ -4,6 +4,7 @@ kind: Kustomization
 resources:
   - rules.yaml
   - operator.yaml
+  - registry.yaml
 configMapGenerator:
   - name: hatrack-dashboard
     namespace: society-system

@@ -189,6 +189,47 @@ spec:
             summary: The ledger on {{ $labels.machine }} was changed or lacks lines, or its check has failed.
             command: ssh root@{{ $labels.machine }} 'systemctl start hatrack-check-ledger; journalctl --unit hatrack-check-ledger --lines 30'
 
+    # A cluster without builds has no such target. There may be several ways to the one registry.
+    - name: hatrack-builds
+      rules:
+        # A PodMonitor forgets a pod that is gone.
+        - alert: RegistryAway
+          expr: |
+            group (up{job="hatrack-registry"} or last_over_time(up{job="hatrack-registry", pod!=""}[7d]))
+            unless on () hatrack_registry_up{job="hatrack-registry"} == 1
+          for: 10m
+          keep_firing_for: 5m
+          annotations:
+            summary: The registry is away or does not guard its images, so builds fail and nodes cannot pull from it.
+            command: hatrack build --check
+        # +Inf is a missing image, whose first build may take an hour. NaN is unknown.
+        - alert: RunnerImageOld
+          expr: |
+            group (
+              hatrack_registry_runner_age_seconds{job="hatrack-registry"} > 14 * 24 * 3600
+              or ALERTS{alertname="RunnerImageOld", alertstate="firing", job=""}
+              and on () (up{job="hatrack-registry"} or ALERTS{alertname="RegistryAway", job=""})
+              unless on () hatrack_registry_runner_age_seconds{job="hatrack-registry"} <= 14 * 24 * 3600
+            )
+          for: 2h
+          keep_firing_for: 5m
+          annotations:
+            summary: The image in which builds run is missing, or older than 14 days.
+            command: hatrack build --check
+        - alert: RunnerLeft
+          expr: |
+            group (
+              hatrack_registry_left_runners{job="hatrack-registry"} > 0
+              or ALERTS{alertname="RunnerLeft", alertstate="firing", job=""}
+              and on () (up{job="hatrack-registry"} or ALERTS{alertname="RegistryAway", job=""})
+              unless on () hatrack_registry_left_runners{job="hatrack-registry"} == 0
+            )
+          for: 10m
+          keep_firing_for: 5m
+          annotations:
+            summary: A runner is left although its build has ended.
+            command: hatrack build --check
+
     - name: hatrack-alerting
       rules:
         - alert: AlertingLives

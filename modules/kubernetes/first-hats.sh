@@ -4,7 +4,7 @@
 # the file is removed only if it still has the value of the file. `identities` goes in any case, because it gives rights.
 #
 #   KUBECONFIG   kubeconfig of the administrator
-#   POLICY       manifest of the HatPolicy
+#   POLICY       manifest of the HatPolicy [default: only the hats are created]
 #   HATS         folder with a manifest for each first hat
 set -euo pipefail
 
@@ -89,5 +89,5 @@ give_policy() {
   remember "hatpolicy.$name" "$manifest"
 }
 
-give_policy
+[ -z "${POLICY-}" ] || give_policy
 for file in "$HATS"/*.yaml; do give_hat "$file"; done

@@ -14,7 +14,7 @@ let
     ;
   name = config.networking.hostName;
 
-  hasRuns = import ../../lib/has-runs.nix { inherit lib; } config;
+  inherit (import ../../lib/components.nix { inherit config lib; }) hasRuns;
   controller = import ../../lib/controller.nix { inherit config lib pkgs; };
 
   # Earlier kubelets lose a plugin after 30 idle minutes.

@@ -19,7 +19,7 @@ let
     };
 
   controller = import ../../lib/controller.nix { inherit config lib pkgs; };
-  hasRuns = import ../../lib/has-runs.nix { inherit lib; } config;
+  inherit (import ../../lib/components.nix { inherit config lib; }) hasBuilds hasRuns;
 in
 {
   _class = "nixos";
@@ -39,8 +39,9 @@ in
       default =
         cfg.enable && cfg.workloads
         || lib.any (host: host.runsAgents or false) (lib.attrValues cluster.hosts)
-        || hasRuns;
-      defaultText = lib.literalMD "whether a host of the cluster has `agents.enable` and `agents.workloads`, or `runs.enable`";
+        || hasRuns
+        || hasBuilds;
+      defaultText = lib.literalMD "whether a host of the cluster has `agents.enable` and `agents.workloads`, `runs.enable` or `builds.enable`";
       description = "Whether k3s on this machine imports the images of hatrack.";
     };
   };

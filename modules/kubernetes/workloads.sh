@@ -2,7 +2,7 @@
 # Runs a controller on the control planes, from the image of this system. It leaves a controller that somebody else applied.
 #
 #   KUBECONFIG   kubeconfig of the administrator
-#   MANIFESTS    folder of the controller: k8s/agents/workloads or k8s/runs
+#   MANIFESTS    folder of the controller: k8s/agents/workloads, k8s/builds or k8s/runs
 #   DEPLOYMENT   name of its Deployment [default: hatrack-workloads]
 #   IMAGE        archive of the controller's image, which k3s imports
 #   NODE         name of this node
@@ -10,13 +10,16 @@
 set -euo pipefail
 
 readonly name=${DEPLOYMENT:-hatrack-workloads}
-readonly deployment=(deployment "$name" --namespace society-system)
 readonly label=app.kubernetes.io/managed-by owner=hatrack-nixos
 
-is_foreign() {
+# leave_foreign NAMESPACE NAME: ends the script if somebody else applied this Deployment.
+leave_foreign() {
   local found
-  found=$(kubectl get "${deployment[@]}" --ignore-not-found --output json) || exit 1
-  [ -n "$found" ] && [ "$(jq --raw-output --arg key "$label" '.metadata.labels[$key]' <<<"$found")" != "$owner" ]
+  found=$(kubectl get deployment "$2" --namespace "$1" --ignore-not-found --output json)
+  if [ -n "$found" ] && [ "$(jq --raw-output --arg key "$label" '.metadata.labels[$key]' <<<"$found")" != "$owner" ]; then
+    echo "the Deployment $2 is your own, and stays as it is; to replace it, delete it and restart this service" >&2
+    exit 0
+  fi
 }
 
 apply() { kubectl apply --server-side --force-conflicts --field-manager "$owner" --filename "$1" >&2; }
@@ -41,21 +44,23 @@ wait_for_image() {
   done
 }
 
-if is_foreign; then
-  echo "the Deployment $name is your own, and stays as it is; to replace it, delete it and restart this service" >&2
-  exit 0
-fi
+# deploy NAMESPACE NAME MANIFEST
+deploy() {
+  local archive id
+  on_control_planes <<<"$3" | apply -
+  # An upgrade can keep the tag. The id of each node's image is in the pod template, so that a new one restarts the pod.
+  archive=$(tar --extract --gzip --to-stdout --file "$IMAGE" manifest.json)
+  id=sha256:$(jq --raw-output '.[0].Config | rtrimstr(".json")' <<<"$archive")
+  wait_for_image "$(jq --raw-output '.[0].RepoTags[0]' <<<"$archive")" "$id"
+  kubectl patch deployment "$2" --namespace "$1" --type merge \
+    --patch "$(jq --null-input --arg key "image.society.zeta.io/$NODE" --arg id "$id" '.spec.template.metadata.annotations[$key] = $id')" >&2
+}
+
+leave_foreign society-system "$name"
 # The controller gets its rights only after the fence that limits them.
 for file in "$MANIFESTS"/{namespace,fence}.yaml; do
   [ ! -e "$file" ] || apply "$file"
 done
 apply "$MANIFESTS/rbac.yaml"
-manifest=$(kubectl create --dry-run=client --output json --filename "$MANIFESTS/deployment.yaml" | on_control_planes)
-apply - <<<"$manifest"
-
-# An upgrade can keep the tag. The id of each node's image is in the pod template, so that a new one restarts the pod.
-archive=$(tar --extract --gzip --to-stdout --file "$IMAGE" manifest.json)
-id=sha256:$(jq --raw-output '.[0].Config | rtrimstr(".json")' <<<"$archive")
-wait_for_image "$(jq --raw-output '.[0].RepoTags[0]' <<<"$archive")" "$id"
-kubectl patch "${deployment[@]}" --type merge \
-  --patch "$(jq --null-input --arg key "image.society.zeta.io/$NODE" --arg id "$id" '.spec.template.metadata.annotations[$key] = $id')" >&2
+manifest=$(kubectl create --dry-run=client --output json --filename "$MANIFESTS/deployment.yaml")
+deploy society-system "$name" "$manifest"

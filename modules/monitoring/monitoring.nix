@@ -17,6 +17,7 @@ in
     ./notify.nix
     ./personas.nix
     ./prometheus.nix
+    ./registry.nix
     ./secrets.nix
   ];
 

@@ -88,6 +88,18 @@ let
       ) (cluster case).subject.options.assertions.definitionsWithLocations
     );
 
+  # A worker that enables builds with these settings.
+  building = settings: {
+    builder = {
+      class = "worker";
+      system = "x86_64-linux";
+      modules = [
+        { hatrack.society.builds = settings; }
+        { hatrack.society.builds.enable = true; }
+      ];
+    };
+  };
+
   # The attributes of a package that the assertions read.
   driverOf = version: {
     type = "derivation";
@@ -486,6 +498,42 @@ let
       hatrack.agent.settings.wear.holds = "/run/holds";
       hatrack.society.runs.enable = true;
       __words = "hatrack.agent.settings.wear.holds of subject is not /run/hatrack/holds";
+    };
+    "builds without the images".worker = {
+      hatrack.society.agents.images = false;
+      hatrack.society.builds.enable = true;
+      __words = "the pods of builds need these images";
+    };
+    "builds on an old Kubernetes".worker = {
+      hatrack.society.builds.enable = true;
+      services.k3s.package = {
+        type = "derivation";
+        outPath = "${builtins.storeDir}/k3s";
+        version = "1.32.9+k3s1";
+      };
+      __words = "builds need Kubernetes 1.33 or later";
+    };
+    "builds on an old kernel".worker = {
+      imports = [ ({ pkgs, ... }: { boot.kernelPackages = pkgs.linuxPackages_6_1; }) ];
+      hatrack.society.builds.enable = true;
+      __words = "builds need Linux 6.3 or later";
+    };
+    "builds without user namespaces".worker = {
+      hatrack.society.builds.enable = true;
+      security.allowUserNamespaces = false;
+      __words = "each build runs in a user namespace";
+    };
+    "builds with two sizes of the volume".worker = {
+      hatrack.society.builds.enable = true;
+      __others = building { volume.size = "1Ti"; };
+      __words = "have different settings of hatrack.society.builds";
+    };
+    "keys of S3 that no control plane has".control-plane = {
+      __others = building {
+        s3.bucket = "images";
+        s3.credentialsFile = "/run/s3";
+      };
+      __words = "hatrack.society.builds.s3 is set on no control plane";
     };
     "more phones than the USB controllers can take".phone-orchestrator = {
       hatrack.agent.expects.phones = 31;

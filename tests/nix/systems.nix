@@ -154,6 +154,7 @@ let
             agent.metricsFor = [ "10.0.0.0/24" ];
             gpu.devicePlugin.enable = true;
             society.agents.enable = true;
+            society.builds.enable = true;
             society.runs.enable = true;
             zfs.arcMax = 4294967296;
           };

@@ -377,5 +377,6 @@ texts
 // tunnel
 // runs
 // nodes
+// import ./builds.nix self
 // import ./monitoring.nix self
 // import ./repair.nix self

@@ -221,10 +221,78 @@ tests:
     alert_rule_test:
       - {alertname: MachineSilent, eval_time: 15m}
 
+  - name: the registry restarts, is away from minute 20, lets anybody push from minute 40, and is well from minute 60
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hatrack-registry", instance="a"}', values: 1x4 0x4 1x9 0x19 1x40}
+      - {series: 'up{job="hatrack-registry", instance="dead"}', values: 0x80}
+      - {series: 'hatrack_registry_up{job="hatrack-registry", instance="a"}', values: 1x4 stale _x4 1x9 stale _x19 0x19 1x20}
+      - {series: 'hatrack_registry_up{job="hatrack-agent", machine="liar"}', values: 1x80}
+    alert_rule_test:
+      - {alertname: RegistryAway, eval_time: 29m}
+      - alertname: RegistryAway
+        eval_time: 30m
+        exp_alerts: &away
+          - exp_annotations:
+              summary: The registry is away or does not guard its images, so builds fail and nodes cannot pull from it.
+              command: hatrack build --check
+      - {alertname: RegistryAway, eval_time: 59m, exp_alerts: *away}
+      - {alertname: RegistryAway, eval_time: 70m}
+
+  - name: the runner's image gets old, a runner is left, both are unknown from minute 140, and well from minute 170
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hatrack-registry"}', values: 1x180}
+      - {series: 'hatrack_registry_up{job="hatrack-registry"}', values: 1x180}
+      - {series: 'hatrack_registry_runner_age_seconds{job="hatrack-registry"}', values: 1209060+60x139 NaN+0x29 60x10}
+      - {series: 'hatrack_registry_left_runners{job="hatrack-registry"}', values: 1x4 NaN+0x14 0x99 2x19 NaN+0x29 0x10}
+    alert_rule_test:
+      - {alertname: RunnerImageOld, eval_time: 129m}
+      - alertname: RunnerImageOld
+        eval_time: 130m
+        exp_alerts: &old
+          - exp_annotations: {summary: "The image in which builds run is missing, or older than 14 days.", command: hatrack build --check}
+      - {alertname: RunnerImageOld, eval_time: 169m, exp_alerts: *old}
+      - {alertname: RunnerImageOld, eval_time: 180m}
+      - {alertname: RunnerLeft, eval_time: 19m}
+      - {alertname: RunnerLeft, eval_time: 129m}
+      - alertname: RunnerLeft
+        eval_time: 130m
+        exp_alerts: &left
+          - exp_annotations: {summary: A runner is left although its build has ended., command: hatrack build --check}
+      - {alertname: RunnerLeft, eval_time: 169m, exp_alerts: *left}
+      - {alertname: RunnerLeft, eval_time: 180m}
+
+  - name: there is no image of the runner, and the registry's pod vanishes
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hatrack-registry", pod="a"}', values: 1x130 stale}
+      - {series: 'hatrack_registry_up{job="hatrack-registry", pod="a"}', values: 1x130 stale}
+      - {series: 'hatrack_registry_runner_age_seconds{job="hatrack-registry", pod="a"}', values: Inf+0x130 stale}
+      - {series: 'hatrack_registry_left_runners{job="hatrack-registry", pod="a"}', values: 1x130 stale}
+    alert_rule_test:
+      - {alertname: RegistryAway, eval_time: 4h, exp_alerts: *away}
+      - {alertname: RunnerImageOld, eval_time: 4h, exp_alerts: *old}
+      - {alertname: RunnerLeft, eval_time: 4h, exp_alerts: *left}
+
+  - name: builds are switched off on NixOS
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hatrack-registry"}', values: 1x130 stale}
+      - {series: 'hatrack_registry_runner_age_seconds{job="hatrack-registry"}', values: 2000000x130 stale}
+      - {series: 'hatrack_registry_left_runners{job="hatrack-registry"}', values: 1x130 stale}
+    alert_rule_test:
+      - {alertname: RegistryAway, eval_time: 150m}
+      - {alertname: RunnerImageOld, eval_time: 150m}
+      - {alertname: RunnerLeft, eval_time: 150m}
+
   - name: without any target
     interval: 1m
     alert_rule_test:
       - {alertname: BackupOld, eval_time: 7h}
+      - {alertname: RegistryAway, eval_time: 7h}
+      - {alertname: RunnerImageOld, eval_time: 7h}
+      - {alertname: RunnerLeft, eval_time: 7h}
       - alertname: AlertingLives
         eval_time: 0m
         exp_alerts:
