@@ -1,6 +1,6 @@
 # The commands that everybody shares.
 
-SUITES = lint unit sources servers scripts released pods restore machines aarch64 nix boot ignored
+SUITES = lint unit sources servers scripts released pods builds restore machines aarch64 nix boot ignored
 .PHONY: try check test test-all $(SUITES) crates bench pictures reference package setup rust
 .DEFAULT_GOAL := try
 # Only the command line sets it: other builds leave it in the environment.

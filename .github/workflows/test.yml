@@ -17,13 +17,13 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        suite: [test, released, pods, restore, machines, aarch64, ignored]
+        suite: [test, released, pods, builds, restore, machines, aarch64, ignored]
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     container:
       image: rust:1.95-bookworm
       # Tests make namespaces, cgroups and loop devices, and signal their own processes. A kubelet needs the root of the cgroups.
-      options: --privileged --init --volume /dev:/dev ${{ matrix.suite == 'pods' && '--cgroupns host' || '' }}
+      options: --privileged --init --volume /dev:/dev ${{ (matrix.suite == 'pods' || matrix.suite == 'builds') && '--cgroupns host' || '' }}
     steps:
       - uses: actions/checkout@v5
         with:
@@ -32,6 +32,10 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
+      - if: matrix.suite == 'builds'
+        uses: actions/setup-go@v6
+        with:
+          go-version-file: tests/support/control-plane/go.mod
       - run: git config --global --add safe.directory "$PWD"
       - run: rustup component add clippy rustfmt
       - run: make ${{ matrix.suite }}

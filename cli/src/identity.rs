@@ -27,7 +27,8 @@ pub async fn own(cluster: &Cluster) -> anyhow::Result<String> {
     Ok(find(cluster, None).await?.spiffe_id)
 }
 
-async fn find(cluster: &Cluster, options: Option<&IdentityOptions>) -> anyhow::Result<Identity> {
+/// `options` is absent for a command that has none.
+pub async fn find(cluster: &Cluster, options: Option<&IdentityOptions>) -> anyhow::Result<Identity> {
     let policy = cluster.get::<HatPolicy>(NAME).await?.ok_or_else(|| cluster.not_found::<HatPolicy>(NAME))?.spec;
     if let Some(account) = options.and_then(|options| options.as_service_account.as_ref()) {
         let spiffe_id = spiffe_id(&policy, &account.namespace, &account.name);

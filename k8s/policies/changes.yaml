@@ -14,13 +14,13 @@ spec:
         apiVersions: [v1alpha1]
         operations: [UPDATE]
         resources: [hats]
-        resourceNames: [executor, hat-designer, observer, policy-admin]
+        resourceNames: [executor, golden, hat-designer, observer, policy-admin]
         scope: "*"
       - apiGroups: [apps]
         apiVersions: [v1]
         operations: [UPDATE]
         resources: [deployments]
-        resourceNames: [hatrack-operator, hatrack-runs, hatrack-workloads]
+        resourceNames: [hatrack-builds, hatrack-operator, hatrack-runs, hatrack-workloads]
         scope: "*"
   matchConditions:
     - name: by-kubectl-apply

@@ -84,7 +84,7 @@ pub struct Runs {
 #[derive(Debug, Args)]
 pub struct Tokens {
     /// Address of /token, /status, /metrics and /healthz
-    #[arg(long, value_name = "ADDRESS:PORT", default_value = "0.0.0.0:5001")]
+    #[arg(long, value_name = "ADDRESS:PORT", default_value = "[::]:5001")]
     pub listen: SocketAddr,
     /// Where the service reaches zot
     #[arg(long, value_name = "URL", default_value = "http://127.0.0.1:5000")]

@@ -2,7 +2,7 @@
 
 CHECK = lint unit sources
 TEST = $(CHECK) servers scripts
-SLOW = released pods restore machines aarch64 nix boot ignored
+SLOW = released pods builds restore machines aarch64 nix boot ignored
 SETUPS = setup-released setup-machines setup-aarch64 setup-nix setup-boot
 
 .PHONY: check test test-all $(TEST) $(SLOW) suites compile setup $(SETUPS)
@@ -25,7 +25,7 @@ SERVERS = $(filter-out $(UNIT),$(shell cargo metadata --no-deps --format-version
 
 # Kubernetes is downloaded where that is possible; `make test KUBEBUILDER_ASSETS=` builds the version of tests/support/control-plane instead.
 ifeq ($(origin KUBEBUILDER_ASSETS),undefined)
-servers pods restore machines aarch64 boot ignored: export KUBEBUILDER_ASSETS = $(shell tests/support/control-plane/download)
+servers pods builds restore machines aarch64 boot ignored: export KUBEBUILDER_ASSETS = $(shell tests/support/control-plane/download)
 endif
 
 check: $(CHECK)
@@ -70,6 +70,11 @@ released: setup-released
 pods: setup
 	@tests/pods/setup >/dev/null
 	$(STEP) $(CARGO_TEST) --test pods --test runs
+
+builds: setup
+	@tests/pods/setup >/dev/null
+	@tests/pods/setup-builds >/dev/null
+	$(STEP) $(CARGO_TEST) --test builds
 
 restore: setup
 	$(STEP) tests/nix/restore

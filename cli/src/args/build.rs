@@ -26,7 +26,7 @@ Examples:
 pub struct Build {
     /// Folder with the files of the build
     #[arg(value_name = "CONTEXT", default_value = ".", conflicts_with = "check")]
-    pub context: PathBuf,
+    pub folder: PathBuf,
 
     /// Name of the image below the hat's folder of the registry; can be given up to 8 times
     #[arg(short, long, value_name = "NAME[:TAG]", value_parser = tag, required_unless_present = "check")]

@@ -14,7 +14,7 @@ pub async fn run(options: &Adb, printer: &Printer) -> anyhow::Result<Exit> {
         let hint = "use the kubeconfig of a cluster with an operator; on the machine with the phones, `hatrack wear HAT -- COMMAND` needs none";
         return Err(CommandError::refused("a folder-based cluster has no tunnels", hint).into());
     }
-    let (hat, request) = request::of(&cluster, &options.request, &options.identity).await?;
+    let (hat, request) = request::of(&cluster, &options.request, Some(&options.identity)).await?;
     if !hat.spec.has_tunnel() {
         let hint =
             "ask an administrator to set `tunnel: true` in its spec; `hatrack hats HAT` shows whether a hat has one";

@@ -24,7 +24,7 @@ use super::run::session::{End, Mode, Session};
 use super::run::{kubernetes, last_values, no_component};
 use super::wear::process::Signals;
 use super::wear::{heartbeat, request};
-use crate::args::{self, IdentityOptions};
+use crate::args;
 use crate::cluster::Cluster;
 use crate::errors::CommandError;
 use crate::exit::Exit;
@@ -36,7 +36,7 @@ pub async fn run(options: &args::Build, printer: &Printer) -> anyhow::Result<Exi
     if options.check {
         return Box::pin(check::run(options, printer)).await;
     }
-    let context = Context::pack(&options.context, options.file.as_deref(), printer)?;
+    let context = Context::pack(&options.folder, options.file.as_deref(), printer)?;
     let cluster = Cluster::open(&options.cluster).await?;
     let mut tags = Vec::new();
     for tag in &options.tag {
@@ -69,7 +69,7 @@ async fn make(
     printer: &Printer,
 ) -> anyhow::Result<Result<String, Exit>> {
     let (kubernetes, peaks, wishes) = (kubernetes(cluster, Kind::Build)?, peaks(cluster).await?, options.request());
-    let (hat, mut request) = request::of(cluster, &wishes, &IdentityOptions::default()).await?;
+    let (hat, mut request) = request::of(cluster, &wishes, None).await?;
     let (limits, image) = limits(&hat)?;
     build.platforms = platforms(cluster, &options.platform).await?;
     let earlier = peaks.get(&build.key(&options.hat)).and_then(|text| serde_json::from_str::<Peaks>(text).ok());

@@ -27,7 +27,7 @@ pub use self::spec::last_values;
 use self::upload::Upload;
 use super::wear::process::Signals;
 use super::wear::{heartbeat, node, request};
-use crate::args::{IdentityOptions, Run};
+use crate::args::Run;
 use crate::cluster::Cluster;
 use crate::cluster::kubernetes::Kubernetes;
 use crate::errors::CommandError;
@@ -39,7 +39,7 @@ use crate::output::{Printer, yaml};
 pub async fn run(options: &Run, printer: &Printer) -> anyhow::Result<Exit> {
     let cluster = Cluster::open(&options.cluster).await?;
     let kubernetes = kubernetes(&cluster, Kind::Command)?;
-    let (hat, mut request) = request::of(&cluster, &options.request, &IdentityOptions::default()).await?;
+    let (hat, mut request) = request::of(&cluster, &options.request, None).await?;
     let limits = hat.spec.run.as_ref().filter(|limits| !limits.build).ok_or_else(|| no_runs(&hat))?;
     let mut run = spec::of(options, &request.hat, limits)?;
     let upload = if options.no_files { None } else { Some(Upload::pack(options, printer)?) };

@@ -34,7 +34,7 @@ const DECISION_POLL: Duration = Duration::from_millis(100);
 
 pub async fn run(options: &Wear, printer: &Printer) -> anyhow::Result<Exit> {
     let cluster = Cluster::open(&options.cluster).await?;
-    let (hat, mut request) = request::of(&cluster, &options.request, &options.identity).await?;
+    let (hat, mut request) = request::of(&cluster, &options.request, Some(&options.identity)).await?;
     if !options.command.is_empty() {
         return session::run(&cluster, &hat, request, &options.request, Work::Command(options), printer).await;
     }

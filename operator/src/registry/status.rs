@@ -12,6 +12,9 @@ use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::api::ListParams;
+use prometheus_client::encoding::text::encode;
+use prometheus_client::metrics::gauge::ConstGauge;
+use prometheus_client::registry::Registry;
 use reqwest::{Client, Response, Url};
 use serde_json::Value;
 use tokio::time::timeout;
@@ -120,35 +123,52 @@ async fn left_runners(requests: &Requests) -> Result<Vec<String>, ApiError> {
 }
 
 /// A finding that is unknown is NaN.
-pub fn metrics(status: &Status) -> String {
-    let age = status.runner_age.as_ref().map(|age| age.map_or_else(|| "+Inf".to_owned(), |age| age.to_string()));
-    let gauges = [
+#[expect(clippy::cast_precision_loss, reason = "the numbers are small")]
+fn gauges(status: &Status) -> Registry {
+    let age = status.runner_age.as_ref().map(|age| age.map_or(f64::INFINITY, |age| age as f64));
+    let mut registry = Registry::with_prefix("hatrack_registry");
+    for (name, help, value) in [
         (
             "up",
-            "1 if zot answers, and refuses the push of an ordinary build to golden/",
-            Ok(u8::from(status.registry.is_ok()).to_string()),
+            "1 if zot answers, and refuses the push of an ordinary build to `golden/`",
+            Ok(status.registry.is_ok().into()),
         ),
-        ("runner_age_seconds", "Age of the runner's image, +Inf without one", age),
-        ("left_runners", "Pods of builds that should be gone", status.left.as_ref().map(|left| left.len().to_string())),
-    ];
-    let families = gauges.map(|(name, help, value)| {
-        let (name, value) = (format!("hatrack_registry_{name}"), value.unwrap_or_else(|_| "NaN".to_owned()));
-        format!("# HELP {name} {help}.\n# TYPE {name} gauge\n{name} {value}\n")
-    });
-    families.concat() + "# EOF\n"
+        ("runner_age_seconds", "Age of the runner's image; infinite without one, and NaN if unknown", age),
+        (
+            "left_runners",
+            "Pods of builds that should be gone; NaN if unknown",
+            status.left.as_ref().map(|left| left.len() as f64),
+        ),
+    ] {
+        registry.register(name, help, ConstGauge::new(value.unwrap_or(f64::NAN)));
+    }
+    registry
+}
+
+pub fn metrics(status: &Status) -> String {
+    let mut text = String::new();
+    // A string takes every write.
+    _ = encode(&mut text, &gauges(status));
+    text
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn unknown() -> Status {
+        Status { registry: Err(String::new()), runner_age: Ok(None), left: Err(String::new()) }
+    }
+
     #[test]
     fn what_is_unknown_is_no_zero() {
-        let text = metrics(&Status { registry: Err(String::new()), runner_age: Ok(None), left: Err(String::new()) });
-        let samples: Vec<&str> = text.lines().filter(|line| !line.starts_with('#')).collect();
-        assert_eq!(
-            samples.join(", "),
-            "hatrack_registry_up 0, hatrack_registry_runner_age_seconds +Inf, hatrack_registry_left_runners NaN"
-        );
+        let text = metrics(&unknown());
+        let values: Vec<&str> = text.lines().filter_map(|line| line.strip_prefix("hatrack_registry_")).collect();
+        assert_eq!(values, ["up 0.0", "runner_age_seconds inf", "left_runners NaN"]);
+    }
+
+    #[test]
+    fn metrics_page_is_current() {
+        hatrack_reference::metrics::check("hatrack-operator tokens", &gauges(&unknown()), &metrics(&unknown()));
     }
 }

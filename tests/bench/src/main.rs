@@ -4,6 +4,7 @@
 
 mod agent;
 mod answers;
+mod builds;
 mod connection;
 mod discovery;
 mod fleet;
@@ -82,6 +83,8 @@ enum Topic {
     Tunnel,
     /// `hatrack run` on a real kubelet, beside `kubectl run`, `kubectl cp` and Slurm's `srun`; needs root
     Runs,
+    /// `hatrack build` on that kubelet, beside `buildctl` with a daemon that already runs; needs root
+    Builds,
     /// From `hatrack op ask` to the start of the unit, and orders per second; needs root
     Repair,
     /// Start and memory of the operator
@@ -133,6 +136,7 @@ async fn measure(table: &mut Table, topic: Topic) -> Result<()> {
         Topic::Phones => with_agent(table, phones::measure).await,
         Topic::Tunnel => tunnel::measure(table).await,
         Topic::Runs => runs::measure(table).await,
+        Topic::Builds => builds::measure(table).await,
         Topic::Repair => repair::measure(table).await,
         Topic::Operator => operator::measure(table, &*plane().await?).await,
         Topic::Writes => writes::measure(&ControlPlane::private(Options::default()).await?).await,

@@ -27,9 +27,7 @@ pub(crate) async fn measure(table: &mut Table) -> Result<()> {
     if let Some(reason) = Cluster::missing()? {
         bail!("no pod can run here: {reason}");
     }
-    let (cli, operator) = (program("HATRACK_CLI")?, program("HATRACK_OPERATOR")?);
-    let programs = Programs { cli, operator, agent: program("HATRACK_AGENT")?, plugin: program("HATRACK_DRA")? };
-    let lab = RunCluster::start(programs).await;
+    let lab = RunCluster::start(programs()?).await;
     let gpu = json!({"name": "gpu", "class": "gpu", "selectors": ["device.attributes.vendor == 'nvidia'"]});
     lab.add_hat("gpu", &json!({"requirements": {"devices": [gpu]}}), &json!({}));
     lab.add_person("ada", "--wear gpu", "gpu").await;
@@ -48,6 +46,11 @@ pub(crate) async fn measure(table: &mut Table) -> Result<()> {
     let plugin = lab.on_node("grep -hs VmHWM /proc/$(pidof hatrack-dra)/status");
     table.at_most("memory of the plugin, at its peak", 10.0, megabytes(&plugin)?, "MB", String::new());
     Ok(())
+}
+
+pub(crate) fn programs() -> Result<Programs> {
+    let (cli, operator) = (program("HATRACK_CLI")?, program("HATRACK_OPERATOR")?);
+    Ok(Programs { cli, operator, agent: program("HATRACK_AGENT")?, plugin: program("HATRACK_DRA")? })
 }
 
 /// Returns the seconds of a start and of a handover.

@@ -4,7 +4,9 @@
 //! They differ in three ways: the shared libraries are the host's, at the host's paths; BusyBox is Debian's; and there are no
 //! manual pages or completions.
 
+pub mod builds;
 pub mod runs;
+pub mod trials;
 
 use std::path::Path;
 

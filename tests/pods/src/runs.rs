@@ -12,7 +12,9 @@ use std::time::Duration;
 
 use hatrack_api::access;
 use hatrack_fixtures::{MachineCopy, machine_copy};
-use hatrack_testbed::{Cluster, Downloads, FaultProxy, Manager, Options, PATIENCE, Program, kubectl, soon, unique};
+use hatrack_testbed::{
+    Cluster, Downloads, FaultProxy, Manager, Options, PATIENCE, Program, kubectl, program, soon, unique,
+};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::time::sleep;
@@ -30,6 +32,15 @@ pub struct Programs {
     pub operator: PathBuf,
     pub agent: PathBuf,
     pub plugin: PathBuf,
+}
+
+impl Programs {
+    /// Those of this workspace.
+    pub fn built() -> Self {
+        let [cli, operator, agent, plugin] =
+            ["hatrack", "hatrack-operator", "hatrack-agent", "hatrack-dra"].map(|name| program(name).unwrap());
+        Self { cli, operator, agent, plugin }
+    }
 }
 
 pub struct RunCluster {
@@ -101,6 +112,18 @@ impl RunCluster {
         (output.status.code().unwrap(), String::from_utf8_lossy(&output.stdout).trim_end().to_owned())
     }
 
+    /// Types a line that has to end with this code, and to say all of these words. Returns all that it says.
+    #[track_caller]
+    pub fn expect(&self, user: &str, line: &str, code: i32, words: &[&str]) -> String {
+        let (ended, output) = self.types(user, line);
+        eprintln!("{user}$ {line}\n{output}");
+        assert_eq!(ended, code);
+        for words in words {
+            assert!(output.contains(words), "`{words}` is missing");
+        }
+        output
+    }
+
     /// The output of an administrator's line that has to succeed.
     #[track_caller]
     pub fn admin(&self, line: &str) -> String {
@@ -165,11 +188,23 @@ impl RunCluster {
     }
 
     pub fn start_controller(&mut self) {
+        self.controller = None;
+        self.controller = Some(self.controller_of("runs", "controller"));
+    }
+
+    pub(crate) fn controller_of(&self, kind: &str, user: &str) -> Program {
         let mut command = Command::new(&self.programs.operator);
         let image = format!("localhost/hatrack:{}", env!("CARGO_PKG_VERSION"));
-        command.args(["runs", "--helper-image", &image, "--kubeconfig"]).arg(self.file("controller"));
-        self.controller = None;
-        self.controller = Some(Program::start(&mut command));
+        Program::start(command.args([kind, "--helper-image", &image, "--kubeconfig"]).arg(self.file(user)))
+    }
+
+    /// Makes `user` this service account. It connects through `controller_link`.
+    pub fn write_kubeconfig(&self, user: &str, namespace: &str, account: &str) {
+        let mut kubeconfig: Value = serde_json::from_reader(File::open(self.file("admin")).unwrap()).unwrap();
+        kubeconfig["users"][0]["user"] =
+            json!({"token": self.admin(&format!("kubectl create token -n {namespace} {account} --duration 24h"))});
+        kubeconfig["clusters"][0]["cluster"]["server"] = json!(self.controller_link.url());
+        fs::write(self.file(user), kubeconfig.to_string()).unwrap();
     }
 
     pub async fn start_plugin(&mut self) {
@@ -183,11 +218,8 @@ impl RunCluster {
     pub fn show(&self) {
         eprintln!(
             "{}",
-            self.types(
-                "admin",
-                "hatrack bindings; kubectl get jobs,pods -n society-runs; kubectl events -A --types Warning | tail"
-            )
-            .1
+            self.types("admin", "hatrack bindings; kubectl get jobs,pods -A; kubectl events -A --types Warning | tail")
+                .1
         );
         for program in self.controller.iter().chain(&self.plugin).chain(&self.daemons) {
             program.lines().iter().rev().take(8).rev().for_each(|line| eprintln!("  {line}"));
@@ -206,11 +238,7 @@ impl RunCluster {
         ));
         let (role, binding) = access::node(Cluster::NODE);
         self.apply(&json!({"apiVersion": "v1", "kind": "List", "items": [json!(role), json!(binding)]}));
-        let mut kubeconfig: Value = serde_json::from_reader(File::open(self.file("admin")).unwrap()).unwrap();
-        kubeconfig["users"][0]["user"] =
-            json!({"token": self.admin("kubectl create token -n society-system hatrack-runs --duration 24h")});
-        kubeconfig["clusters"][0]["cluster"]["server"] = json!(self.controller_link.url());
-        fs::write(self.file("controller"), kubeconfig.to_string()).unwrap();
+        self.write_kubeconfig("controller", "society-system", "hatrack-runs");
     }
 
     /// The operator keeps the lead on a busy host, and while the API server is frozen.

@@ -6,12 +6,16 @@ use crate::markdown::{code, sentence, table};
 use crate::page::Page;
 
 /// Each program with metrics, and where it serves them.
-const PROGRAMS: [(&str, &str); 3] = [
+const PROGRAMS: [(&str, &str); 4] = [
     (
         "hatrack-agent",
         "The address is `listen` of [agent.toml](configuration.md#agenttoml). [Metrics of devices](../metrics.md) says what each driver offers.",
     ),
     ("hatrack-operator", "The address is `listen` of [operator.toml](configuration.md#operatortoml)."),
+    (
+        "hatrack-operator tokens",
+        "The token service of the [registry](../build.md) serves them at port 5001 of its pod.",
+    ),
     (
         "hatrack-keeper",
         "`hatrack-keeper apply` serves them. The address is `listen` of [ops.toml](configuration.md#opstoml-apply).",

@@ -16,9 +16,9 @@ use crate::identity;
 pub async fn of(
     cluster: &Cluster,
     options: &RequestOptions,
-    identity: &IdentityOptions,
+    identity: Option<&IdentityOptions>,
 ) -> anyhow::Result<(Hat, HatRequest)> {
-    let me = identity::of(cluster, identity).await?;
+    let me = identity::find(cluster, identity).await?;
     let hat = cluster.get::<Hat>(&options.hat).await?.ok_or_else(|| cluster.not_found::<Hat>(&options.hat))?;
     let request = HatRequest {
         namespace: options.namespace.clone().unwrap_or_else(|| cluster.namespace().to_owned()),

@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use hatrack_pods::trials::Shared;
 use hatrack_testbed::{Matcher, soon};
 use http::Method;
 use nix::sys::signal::Signal;

@@ -3,6 +3,7 @@
 use std::fs;
 use std::time::Duration;
 
+use hatrack_pods::trials::Shared;
 use hatrack_testbed::{FaultProxy, Matcher, Response, Server, soon};
 use http::{Method, StatusCode};
 use nix::sys::signal::Signal;

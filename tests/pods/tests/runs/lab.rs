@@ -6,7 +6,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use hatrack_pods::runs::{Programs, RunCluster};
-use hatrack_testbed::{FaultProxy, PATIENCE, Program, program, soon, unique};
+use hatrack_pods::trials::Shared;
+use hatrack_testbed::{FaultProxy, PATIENCE, Program, soon, unique};
 use serde_json::json;
 use tokio::time::{sleep, timeout};
 
@@ -32,12 +33,10 @@ impl DerefMut for Lab {
     }
 }
 
-impl Lab {
+impl Shared for Lab {
     /// ada and bob may wear every hat, and bob also signs and supervises.
-    pub async fn start() -> Self {
-        let [cli, operator, agent, plugin] =
-            ["hatrack", "hatrack-operator", "hatrack-agent", "hatrack-dra"].map(|name| program(name).unwrap());
-        let lab = RunCluster::start(Programs { cli, operator, agent, plugin }).await;
+    async fn start() -> Self {
+        let lab = RunCluster::start(Programs::built()).await;
         let needs = |class: &str, count: u8, selector: &str| json!({"requirements": {"devices": [{"name": class, "class": class, "count": count, "selectors": [selector]}]}});
         let hats = [
             ("plain", json!({}), json!({})),
@@ -58,18 +57,21 @@ impl Lab {
         Self(lab)
     }
 
-    /// Types a line that has to end with this code, and to say all of these words. Returns all that it says.
-    #[track_caller]
-    pub fn expect(&self, user: &str, line: &str, code: i32, words: &[&str]) -> String {
-        let (ended, output) = self.types(user, line);
-        eprintln!("{user}$ {line}\n{output}");
-        assert_eq!(ended, code);
-        for words in words {
-            assert!(output.contains(words), "`{words}` is missing");
-        }
-        output
+    /// Waits until only the Jobs and pods of ended runs are left.
+    async fn is_clean(&self) {
+        let left = "kubectl get hatbindings -A -o name; kubectl get jobs -n society-runs -o 'jsonpath={..finalizers}'; \
+            kubectl get pods -n society-runs -o name --field-selector status.phase!=Succeeded,status.phase!=Failed; \
+            kubectl get clusternodes -o 'jsonpath={..status.hats[*]}'";
+        self.until("admin", left, str::is_empty).await;
+        assert_eq!((self.commands(), self.on_node("ls /run/cdi").as_str()), (0, "nvidia.json"));
     }
 
+    fn cluster(&self) -> &RunCluster {
+        self
+    }
+}
+
+impl Lab {
     /// Makes the kubeconfig `user`, with which ada reaches the cluster through a connection that can fail.
     pub fn link(&self, user: &str) -> FaultProxy {
         let identity = self.cluster.client_certificate("ada", &[], Duration::from_hours(1)).unwrap();
@@ -130,15 +132,6 @@ impl Lab {
 
     pub fn holds(&self) -> usize {
         fs::read_dir(self.cluster.path("/run/hatrack/holds")).unwrap().count()
-    }
-
-    /// Waits until only the Jobs and pods of ended runs are left.
-    pub async fn is_clean(&self) {
-        let left = "kubectl get hatbindings -A -o name; kubectl get jobs -n society-runs -o 'jsonpath={..finalizers}'; \
-            kubectl get pods -n society-runs -o name --field-selector status.phase!=Succeeded,status.phase!=Failed; \
-            kubectl get clusternodes -o 'jsonpath={..status.hats[*]}'";
-        self.until("admin", left, str::is_empty).await;
-        assert_eq!((self.commands(), self.on_node("ls /run/cdi").as_str()), (0, "nvidia.json"));
     }
 }
 

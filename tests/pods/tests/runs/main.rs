@@ -1,7 +1,7 @@
 //! `hatrack run` on a real kubelet. The tests share one cluster, and each leaves it without a binding, a running pod or a hold.
 
 #![allow(clippy::panic, clippy::unwrap_used, reason = "a helper of a test fails the test")]
-#![allow(clippy::print_stderr, reason = "a failed test shows its commands and the state of its cluster")]
+#![allow(clippy::print_stderr, reason = "a failed test shows its commands")]
 
 mod devices;
 mod ends;
@@ -9,23 +9,10 @@ mod faults;
 mod lab;
 mod usage;
 
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::process::ExitCode;
-use std::sync::{Arc, Mutex, PoisonError};
 
+use hatrack_pods::{tests, trials};
 use hatrack_testbed::Cluster;
-use libtest_mimic::{Arguments, Trial};
-use tokio::runtime::Runtime;
-
-use crate::lab::Lab;
-
-type Test = fn(&Runtime, &mut Lab);
-
-macro_rules! tests {
-    ($($test:path),* $(,)?) => {
-        [$((stringify!($test), (|runtime, lab| runtime.block_on(Box::pin($test(lab)))) as Test)),*]
-    };
-}
 
 fn main() -> ExitCode {
     let tests = tests![
@@ -59,37 +46,5 @@ fn main() -> ExitCode {
         faults::reboot_ends_the_run,
         usage::examples_run_with_the_controller_in_its_pod,
     ];
-    let missing = Cluster::missing().unwrap();
-    let shared = Arc::new((Mutex::new(None::<Lab>), Runtime::new().unwrap()));
-    let trial = |(name, test): (&str, Test)| {
-        let (shared, missing) = (Arc::clone(&shared), missing.clone());
-        Trial::test(name, move || {
-            if let Some(reason) = missing {
-                hatrack_fixtures::skip(&format!("no pod can run here: {reason}"));
-                return Ok(());
-            }
-            let (mut slot, runtime) = (shared.0.lock().unwrap_or_else(PoisonError::into_inner), &shared.1);
-            // A test that fails takes its cluster with it.
-            let mut lab = slot.take().unwrap_or_else(|| runtime.block_on(Box::pin(Lab::start())));
-            let result = catch_unwind(AssertUnwindSafe(|| {
-                test(runtime, &mut lab);
-                runtime.block_on(lab.is_clean());
-            }));
-            if let Err(failure) = result {
-                lab.show();
-                if std::env::var_os("HATRACK_KEEP_CLUSTER").is_some() {
-                    eprintln!(
-                        "the cluster stays for an hour, or until Ctrl-C: export KUBECONFIG={}",
-                        lab.file("admin").display()
-                    );
-                    std::thread::sleep(std::time::Duration::from_hours(1));
-                }
-                resume_unwind(failure);
-            }
-            *slot = Some(lab);
-            Ok(())
-        })
-    };
-    let arguments = Arguments { test_threads: Some(1), ..Arguments::from_args() };
-    libtest_mimic::run(&arguments, tests.into_iter().map(trial).collect()).exit_code()
+    trials::run::<lab::Lab>(&tests, Cluster::missing().unwrap().as_deref())
 }

@@ -4,6 +4,7 @@ use std::fs;
 use std::io::Write;
 
 use hatrack_pods::operator_image;
+use hatrack_pods::trials::Shared;
 use hatrack_testbed::{Cluster, Downloads};
 use nix::sys::signal::Signal;
 use serde_json::json;

@@ -37,7 +37,8 @@ const DAY: Duration = Duration::from_hours(24);
 
 /// A [`PrivateControlPlane`] with all default controllers and the scheduler, and a node with a real kubelet and containerd.
 ///
-/// Pods reach each other, the node and the Service `kubernetes`. There is no other Service, no DNS, no registry and no storage class.
+/// Pods reach each other, the node and the Service `kubernetes`. There is no other Service, no registry and no storage class. Pods ask the
+/// node for names, where nothing answers unless a test starts a server.
 /// The node ends with this value or with this process, and leaves no process, mount or cgroup behind.
 pub struct Cluster {
     // Fields are dropped in this order.
@@ -80,6 +81,7 @@ impl Cluster {
         let node = blocking(move || Namespaces::start(Self::NODE, &busybox, &addresses, path)).await?;
         let relay = Relay::new(&node.network())?;
         options.apiserver_flags.splice(..0, open_to_api_server(&node, &relay)?);
+        options.apiserver_flags.insert(0, "--allow-privileged".to_owned());
         // The default folder for plugins is in /usr, and would be created.
         options
             .controller_manager_flags
@@ -109,6 +111,12 @@ impl Cluster {
             fs::remove_file(&archive).map_err(Error::file("remove", &archive))
         })
         .await
+    }
+
+    /// Lets the node pull from a registry without TLS.
+    pub fn pull_by_http(&self, registry: &str) -> Result<()> {
+        self.node
+            .write(&format!("{FOLDER}/registries/{registry}/hosts.toml"), &format!("server = \"http://{registry}\"\n"))
     }
 
     /// A command that runs on the node, as root and with an empty environment. It sees the files of the host, except that `/run`,

@@ -47,6 +47,7 @@ cdi_spec_dirs = ["/run/cdi"]
 disable_apparmor = true
 # A lower score needs CAP_SYS_RESOURCE.
 restrict_oom_score_adj = true
+registry = {{ config_path = "{FOLDER}/registries" }}
 cni = {{ bin_dir = {plugins}, conf_dir = "{FOLDER}/cni" }}
 "#
     )
@@ -78,6 +79,8 @@ pub(super) fn kubelet() -> Value {
         "hairpinMode": "none",
         "volumePluginDir": "/var/lib/kubelet/volume-plugins",
         "resolvConf": "",
+        "clusterDNS": [NODE_ADDRESS],
+        "clusterDomain": "cluster.local",
         // A full disk or memory of the host evicts no pod and deletes no image.
         "evictionHard": {"memory.available": "0%", "nodefs.available": "0%", "imagefs.available": "0%"},
         "imageGCHighThresholdPercent": 100,

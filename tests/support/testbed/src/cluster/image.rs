@@ -91,8 +91,8 @@ impl Image {
         written().map_err(Error::file("write", path))
     }
 
-    /// containerd creates the folders that an entry needs.
-    fn layer(&self) -> Result<Vec<u8>> {
+    /// The entries as a tar archive. containerd creates the folders that an entry needs.
+    pub fn layer(&self) -> Result<Vec<u8>> {
         let mut layer = Builder::new(Vec::new());
         layer.mode(HeaderMode::Deterministic);
         layer.sparse(false);

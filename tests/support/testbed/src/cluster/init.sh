@@ -25,6 +25,13 @@ for folder in /run /var/lib /var/log; do
 done
 mkdir /run/testbed /run/tmp
 
+# A user namespace may mount proc and sysfs only if one of each is there that no other mount covers or restricts.
+mkdir -m 700 /run/testbed/whole
+for type in proc sysfs; do
+    mkdir "/run/testbed/whole/$type"
+    mount -t "$type" "$type" "/run/testbed/whole/$type"
+done
+
 # The hierarchies are mounted anew, so that the node sees only its own cgroups.
 if [ -e /sys/fs/cgroup/cgroup.controllers ]; then
     umount --no-mtab --lazy /sys
