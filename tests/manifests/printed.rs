@@ -38,6 +38,7 @@ async fn components_equal_what_kustomize_makes() {
         ("hats rbac policies limits crds namespace", &[""]),
         ("agents crds operator core", &["", "operator", "agents"]),
         ("runs", &["runs"]),
+        ("builds", &["builds"]),
         ("agents/workloads agents/rbac agents/policies agents/crds", &["agents"]),
         ("gatekeeper", &["policies/gatekeeper"]),
     ] {

@@ -117,14 +117,47 @@ async fn run_needs_a_term_amounts_with_units_and_no_phones() {
             "spec": {"termSeconds": 60, "run": limits("example.org/*", json!(8), "32Gi")["run"]}});
         with_spec(hat, changes)
     };
+    let builds = |field: &str, value: Value| {
+        let mut run = limits("a", json!(8), "32Gi")["run"].take();
+        (run["build"], run[field]) = (json!(true), value);
+        run
+    };
     admin.create(&hat(&json!({}))).await.is_allowed();
     for (changes, words) in [
         (json!({"termSeconds": 0}), "needs termSeconds"),
         (json!({"requirements": {"devices": [{"name": "some", "class": "phone"}]}}), "gets no phones"),
+        (json!({"run": builds("volume", json!("data"))}), "a build has no volume"),
+        (json!({"run": builds("startSeconds", json!(1)), "requirements": {}}), "a hat for builds has no requirements"),
         (limits("example.org*", json!(8), "32Gi"), "spec.run.images[0]"),
         (limits("a", json!("many"), "32Gi"), "spec.run.sizes[0].cpu"),
         (limits("a", json!(8), "32"), "spec.run.sizes[0].memory"),
     ] {
         admin.create(&hat(&changes)).await.is_refused(422, words);
+    }
+}
+
+#[tokio::test]
+async fn build_has_files_plain_tags_and_no_command() {
+    let (hat, ada) = (unique("hat"), Caller::person(&*installed().await).await);
+    ada.may("wear", &hat).await;
+    let request = |pointer: &str, value: Value| {
+        let build = json!({"tags": ["team/app:1.4"], "platforms": ["linux/amd64"], "target": "first"});
+        let mut run = json!({"image": "a", "size": "small", "files": {"sha256": "0".repeat(64), "bytes": 1}, "build": build,
+            "command": null, "ports": null});
+        *run.pointer_mut(pointer).unwrap() = value;
+        with_spec(binding(&hat, &ada.spiffe_id), &json!({"run": run}))
+    };
+    ada.create(&request("/size", json!("large"))).await.is_allowed();
+    for (pointer, value, words) in [
+        ("/command", json!(["true"]), "either a command or a build"),
+        ("/build", Value::Null, "either a command or a build"),
+        ("/files", Value::Null, "a build has files"),
+        ("/ports", json!([1]), "a build has files"),
+        ("/build/tags/0", json!("a:1\",registry.insecure=true"), "spec.run.build.tags[0]"),
+        ("/build/tags/0", json!("../../golden/runner:latest"), "spec.run.build.tags[0]"),
+        ("/build/target", json!("a,ref=b"), "spec.run.build.target"),
+        ("/build/platforms/0", json!("linux/mips"), "spec.run.build.platforms[0]"),
+    ] {
+        ada.create(&request(pointer, value)).await.is_refused(422, words);
     }
 }
