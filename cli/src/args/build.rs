@@ -44,7 +44,7 @@ pub struct Build {
     #[arg(long, value_name = "NAME=VALUE", value_parser = variable)]
     pub build_arg: Vec<Variable>,
 
-    /// `linux/amd64`, `linux/arm64` or both [default: that of most machines]
+    /// `linux/amd64`, `linux/arm64` or both [default: that of most control planes and workers]
     #[arg(long, value_name = "PLATFORM,...", value_delimiter = ',', value_parser = platform)]
     pub platform: Vec<Platform>,
 

@@ -13,6 +13,7 @@ mod size;
 use std::collections::{BTreeMap, BTreeSet};
 
 use hatrack_api::build::{self, Build, Peaks, Platform, Pushed};
+use hatrack_api::cluster_node::Class;
 use hatrack_api::run::{COMMAND_ENDED, Kind, OUT_OF_MEMORY, RAN_OUT_OF_MEMORY, Run, RunLimits, Size, container};
 use hatrack_api::{ClusterNode, Hat};
 use kube::ResourceExt;
@@ -144,15 +145,21 @@ fn limits(hat: &Hat) -> Result<(&RunLimits, &str), CommandError> {
     Ok((limits, image))
 }
 
-/// Those of the options, or else that of most machines.
+/// Those of the options, or else that of most control planes and workers.
 async fn platforms(cluster: &Cluster, wanted: &[Platform]) -> anyhow::Result<Vec<Platform>> {
     if !wanted.is_empty() {
         return Ok(wanted.iter().copied().collect::<BTreeSet<_>>().into_iter().collect());
     }
     let nodes = cluster.list::<ClusterNode>().await?;
-    let systems = nodes.iter().filter_map(|node| node.status.as_ref()?.system.as_ref());
-    let count = |architecture: &str| systems.clone().filter(|system| system.architecture == architecture).count();
-    Ok(vec![if count("aarch64") > count("x86_64") { Platform::Arm64 } else { Platform::Amd64 }])
+    let machines = nodes.iter().filter_map(|node| Some((node.spec.class, node.status.as_ref()?.system.as_ref()?)));
+    Ok(vec![most_common(machines.map(|(class, system)| (class, system.architecture.as_str())))])
+}
+
+/// Machines of the other classes are seldom nodes of Kubernetes, where a runner would wait in vain for their platform.
+fn most_common<'a>(machines: impl Iterator<Item = (Class, &'a str)>) -> Platform {
+    let nodes = machines.filter(|(class, _)| matches!(class, Class::ControlPlane | Class::GpuWorker | Class::Worker));
+    let (arm, others): (Vec<_>, Vec<_>) = nodes.partition(|(_, architecture)| *architecture == "aarch64");
+    if arm.len() > others.len() { Platform::Arm64 } else { Platform::Amd64 }
 }
 
 /// BuildKit says the same of a step that ends with 137 by itself, so only the word of the kernel counts.
@@ -189,4 +196,17 @@ fn conclude(state: &State, images: &[String], printer: &Printer) -> Result<Strin
 /// Scripts paste it into commands.
 fn is_digest(text: &str) -> bool {
     text.strip_prefix("sha256:").is_some_and(|hex| hex.len() == 64 && hex.bytes().all(|byte| byte.is_ascii_hexdigit()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pis_do_not_choose_the_platform() {
+        let (pc, pi) = ((Class::ControlPlane, "x86_64"), (Class::PiAiHat, "aarch64"));
+        assert_eq!(most_common([pc, pi, pi].into_iter()), Platform::Amd64);
+        let worker = (Class::Worker, "aarch64");
+        assert_eq!(most_common([pc, worker, worker].into_iter()), Platform::Arm64);
+    }
 }

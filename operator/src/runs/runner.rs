@@ -15,11 +15,11 @@ const MIN_TOKEN_SECONDS: i64 = 600;
 pub fn adapt(pod: &mut Value, hat: &str, build: &Build, seconds: i64) {
     let architectures: Vec<&str> = build.platforms.iter().map(|platform| platform.architecture()).collect();
     // Builds of other platforms or stages would replace each other's cache.
-    let variant: Vec<&str> = architectures.iter().copied().chain(build.target.as_deref()).collect();
+    let stage = build.target.as_ref().map(|target| format!(".{target}")).unwrap_or_default();
     let variables = [
         ("REGISTRY", REGISTRY.to_owned()),
         ("TOKENS", build::TOKENS.to_owned()),
-        ("CACHE", format!("{}:{}", build.cache(hat), variant.join("-"))),
+        ("CACHE", format!("{}:{}{stage}", build.cache(hat), architectures.join("-"))),
     ];
     let command = ["sh", "-c", include_str!("runner.sh"), "runner"].map(String::from).into_iter();
     let runner = &mut pod["containers"][0];

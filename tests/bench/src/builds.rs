@@ -62,7 +62,7 @@ pub(crate) async fn measure(table: &mut Table) -> Result<()> {
 
 /// The files are above the limit of a context, so the node serves them. Returns their MB.
 async fn push_rust(lab: &BuildCluster) -> Result<u64> {
-    let archive = hatrack_testbed::cache_folder()?.join("rustc.tar");
+    let archive = hatrack_testbed::cache_folder().join("rustc.tar");
     let size = fs::metadata(&archive).context("Debian's rustc is missing: run `tests/setup bench`")?.len() / 1_000_000;
     std::os::unix::fs::symlink(&archive, lab.file("rustc.tar"))?;
     let mut server = lab.cluster.command(Downloads::find()?.busybox());

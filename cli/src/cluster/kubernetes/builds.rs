@@ -20,10 +20,11 @@ impl Kubernetes {
         }
     }
 
-    /// Asks the token service, through the API server.
+    /// Asks the token service, through the API server. That answers 503 for a Service without a pod, which must not be taken for overload and repeated.
     pub async fn registry_status(&self) -> Result<Status, Error> {
+        let client = self.impatient()?.client;
         let asked = async {
-            self.client.request(http::Request::get(STATUS).body(Vec::new()).map_err(kube::Error::HttpError)?).await
+            client.request(http::Request::get(STATUS).body(Vec::new()).map_err(kube::Error::HttpError)?).await
         };
         match asked.await {
             Err(kube::Error::Api(status)) if status.message.starts_with("no endpoints available") => {
