@@ -8,6 +8,7 @@ metadata:
     argocd.argoproj.io/sync-wave: "3"
 data:
   # zot's own timeouts are too short for a large layer. `gcDelay` spares the layers of a push that has not ended.
+  # The first entry of `keepTags` that matches counts, and one without rules keeps for ever. For `pulledWithin`, a push is a pull.
   config.json: |
     {
       "distSpecVersion": "1.1.1",
@@ -42,8 +43,11 @@ data:
             {
               "repositories": ["**"],
               "deleteUntagged": true,
-              "keepTags": [{"patterns": [".*"], "mostRecentlyPushedCount": 10, "pushedWithin": "720h", "pulledWithin": "2160h"}],
-              "keepUntagged": {"pushedWithin": "720h", "pulledWithin": "720h"}
+              "keepTags": [
+                {"patterns": ["^latest$", "^v?[0-9]+[.][0-9.]+$"]},
+                {"patterns": [".*"], "mostRecentlyPushedCount": 10, "pulledWithin": "720h"}
+              ],
+              "keepUntagged": {"pulledWithin": "720h"}
             }
           ]
         }

@@ -162,12 +162,11 @@ fn most_common<'a>(machines: impl Iterator<Item = (Class, &'a str)>) -> Platform
     if arm.len() > others.len() { Platform::Arm64 } else { Platform::Amd64 }
 }
 
-/// BuildKit says the same of a step that ends with 137 by itself, so only the word of the kernel counts.
+/// BuildKit says the same of a step that ends with 137 by itself, so only the word of the controller or the kernel counts.
 fn lacked_memory(state: &State) -> bool {
     let end = state.end_of(container::COMMAND);
-    end.is_some_and(|end| end.exit_code != 0 && end.reason.as_deref() == Some(OUT_OF_MEMORY))
-        && state.cause.as_ref().is_none_or(|cause| cause.starts_with(RAN_OUT_OF_MEMORY))
-        && !state.is_interrupted
+    let is_killed = end.is_some_and(|end| end.exit_code != 0 && end.reason.as_deref() == Some(OUT_OF_MEMORY));
+    state.cause.as_ref().map_or(is_killed, |cause| cause.starts_with(RAN_OUT_OF_MEMORY)) && !state.is_interrupted
 }
 
 fn with_memory(size: &Size) -> String {

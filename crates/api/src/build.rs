@@ -159,6 +159,9 @@ pub struct Peaks {
     pub at: i64,
     /// The start of each binding's UID and its peak in bytes, the oldest first.
     pub builds: Vec<(String, u64)>,
+    /// The limit at which a build has run out of memory, if none has succeeded since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lacked: Option<u64>,
 }
 
 impl Peaks {

@@ -44,12 +44,16 @@ impl Inspector {
     }
 
     pub async fn status(&self, key: &Key, requests: &Requests) -> Status {
-        let (registry, runner_age, left) = tokio::join!(
+        let (guard, storage, runner_age, left) = tokio::join!(
             finding(self.guards_golden(key)),
+            finding(self.reads_storage(key)),
             finding(self.runner_age(key)),
             finding(async { left_runners(requests).await.map_err(|error| anyhow::anyhow!(chain(&error))) }),
         );
-        Status { registry, runner_age, left }
+        // A late answer is no failure: zot holds a lock while it moves a large layer.
+        let failure = storage.ok().filter(StatusCode::is_server_error);
+        let storage = failure.map_or(Ok(()), |status| Err(format!("zot cannot read its storage: {status}")));
+        Status { registry: guard.and(storage), runner_age, left }
     }
 
     async fn send(&self, method: Method, path: &str, key: &Key, access: &[Access]) -> anyhow::Result<Response> {
@@ -69,6 +73,12 @@ impl Inspector {
             "zot answers a push of any build to {GOLDEN}/ with {status}"
         );
         Ok(())
+    }
+
+    async fn reads_storage(&self, key: &Key) -> anyhow::Result<StatusCode> {
+        let (repository, tag) = runner();
+        let access = grant(&format!("scope=repository:{repository}:pull"), &[]);
+        Ok(self.send(Method::HEAD, &format!("{repository}/manifests/{tag}"), key, &access).await?.status())
     }
 
     async fn runner_age(&self, key: &Key) -> anyhow::Result<Option<i64>> {

@@ -25,6 +25,7 @@ pub fn adapt(pod: &mut Value, hat: &str, build: &Build, seconds: i64) {
     let runner = &mut pod["containers"][0];
     runner["command"] = command.chain(arguments(hat, build)).map(|word| literal(&word)).collect();
     runner["env"] = variables.iter().map(|(name, value)| json!({"name": name, "value": value})).collect();
+    push(&mut runner["env"], json!({"name": "CPUS", "valueFrom": {"resourceFieldRef": {"resource": "requests.cpu"}}}));
     runner["securityContext"] = json!({"privileged": true, "runAsUser": 0, "runAsGroup": 0});
     // BuildKit needs a volume for its layers, because overlayfs cannot be stacked.
     let folders = [("layers", "/var/lib/buildkit"), ("own", "/run/runner"), ("account", "/run/account")];

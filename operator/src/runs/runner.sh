@@ -5,6 +5,7 @@
 #   REGISTRY    host and port of the registry
 #   TOKENS      URL of its token service
 #   CACHE       repository and tag of the cache
+#   CPUS        cores of the size, which a step cannot find out: it has no /sys
 set -eu
 trap 'exit 143' TERM
 # The archive is the wearer's, and a link in the place of a folder would make any folder of this container the context.
@@ -55,6 +56,7 @@ done
 
 # In the background, because a shell runs no trap while it waits for any other command.
 buildctl --timeout 120 build --progress plain --frontend dockerfile.v0 --local context=context --local dockerfile=dockerfile \
+    --opt "build-arg:HATRACK_CPUS=$CPUS" \
     --export-cache "type=registry,ref=$REGISTRY/$CACHE,mode=max,ignore-error=true" --metadata-file $own/metadata.json "$@" 2>&1 &
 wait $!
 digest=$(sed -n 's/.*"containerimage\.digest": *"\([^"]*\)".*/\1/p' $own/metadata.json)

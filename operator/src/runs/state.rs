@@ -3,7 +3,7 @@
 use hatrack_api::hat_binding::Phase;
 use hatrack_api::health::{self, Reason};
 use hatrack_api::run::{COMMAND_ENDED, OUT_OF_MEMORY, RAN_OUT_OF_MEMORY, container};
-use hatrack_api::{HatBinding, HatSwapSpec};
+use hatrack_api::{HatBinding, HatSwapSpec, build};
 use hatrack_hats::lifecycle::Cause;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{ContainerState, ContainerStateTerminated, Pod};
@@ -13,6 +13,7 @@ pub const TAKEN_OFF: &str = "the hat was taken off";
 
 /// A shell adds this to the number of a signal.
 const SIGNALLED: i32 = 128;
+const KILLED: i32 = SIGNALLED + 9;
 const MAX_SIGNAL: i32 = 64;
 
 fn states(pod: &Pod) -> impl Iterator<Item = (&str, &ContainerState)> {
@@ -32,6 +33,17 @@ pub fn is_worn(binding: &HatBinding) -> bool {
 
 pub fn end_of_command(pod: &Pod) -> Option<&ContainerStateTerminated> {
     state(pod, container::COMMAND)?.terminated.as_ref()
+}
+
+/// With cgroup v2 the kernel kills the whole container, and systemd can remove its cgroup before containerd has read why. A runner exits with 1
+/// after any failed step, and obeys SIGTERM, so its SIGKILL counts too.
+pub fn lacked_memory(pod: &Pod) -> bool {
+    let is_runner = pod.metadata.namespace.as_deref() == Some(build::NAMESPACE);
+    end_of_command(pod).is_some_and(|end| match end.reason.as_deref() {
+        Some(OUT_OF_MEMORY) => end.exit_code != 0,
+        Some("Error") => is_runner && end.exit_code == KILLED,
+        _ => false,
+    })
 }
 
 pub fn has_started(pod: &Pod) -> bool {
@@ -89,13 +101,13 @@ pub fn ended(job: &Job, pod: Option<&Pod>, had_pod: bool, binding: Option<&HatBi
         return Some(format!("its files did not arrive: {}", said.unwrap_or_default().trim_start_matches("error: ")));
     }
     end(container::COMMAND)
-        .map(|end| of_command(end, binding))
+        .map(|end| of_command(pod, end, binding))
         .or_else(|| is_over(pod).then(|| "its pod has failed".to_owned()))
 }
 
-fn of_command(end: &ContainerStateTerminated, binding: Option<&HatBinding>) -> String {
+fn of_command(pod: &Pod, end: &ContainerStateTerminated, binding: Option<&HatBinding>) -> String {
     let cause = match end.reason.as_deref() {
-        Some(OUT_OF_MEMORY) if end.exit_code != 0 => format!("{RAN_OUT_OF_MEMORY}; `--size` chooses a larger size"),
+        _ if lacked_memory(pod) => format!("{RAN_OUT_OF_MEMORY}; `--size` chooses a larger size"),
         Some("StartError" | "ContainerCannotRun") => {
             let message = end.message.as_deref().unwrap_or_default();
             format!("the command could not start: {}", message.split_once("exec: ").map_or(message, |(_, rest)| rest))
@@ -146,6 +158,7 @@ mod tests {
             (command(json!({"exitCode": 3, "reason": "Error"})), "the command has ended"),
             (command(json!({"exitCode": 255, "reason": "Error"})), "the command has ended"),
             (command(json!({"exitCode": 143, "reason": "Error"})), "signal 15"),
+            (command(json!({"exitCode": 137, "reason": "Error"})), "signal 9"),
             (command(json!({"exitCode": 137, "reason": "OOMKilled"})), "out of memory"),
             (command(json!({"exitCode": 255, "reason": "Unknown"})), "its machine has restarted"),
             (json!({"conditions": [shutdown]}), "has ended its pod: shutdown"),

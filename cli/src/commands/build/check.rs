@@ -21,7 +21,7 @@ const DAY: i64 = 24 * 3600;
 const LOOK_AT_REGISTRY: &str = "ask an administrator to look at `kubectl describe pods -n society-registry`";
 
 const REBUILD: &str = "ask an administrator to look at `kubectl get jobs -n society-registry`, and to run \
-    `kubectl create job golden-now --from cronjob/golden -n society-registry` if none is running";
+    `kubectl create job golden-$(date +%s) --from cronjob/golden -n society-registry` if none is running";
 
 const NO_RUNNER: &str = "the registry has no image for runners";
 

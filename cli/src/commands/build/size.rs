@@ -69,7 +69,11 @@ mod tests {
             sizes: [("s", "120Mi"), ("m", "240Mi"), ("l", "1Gi")].map(size).to_vec(),
             ..RunLimits::default()
         };
-        let earlier = Peaks { at: 0, builds: peaks.iter().map(|mebibytes| (String::new(), mebibytes << 20)).collect() };
+        let earlier = Peaks {
+            at: 0,
+            lacked: None,
+            builds: peaks.iter().map(|mebibytes| (String::new(), mebibytes << 20)).collect(),
+        };
         let sources =
             Sources { option, settings, earlier: &earlier, language: is_rust.then_some(("Cargo.toml", "Rust")) };
         choose(&limits, "h", &sources)

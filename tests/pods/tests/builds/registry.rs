@@ -132,15 +132,19 @@ pub fn metric(lab: &Lab, name: &str) -> f64 {
 }
 
 pub async fn check_finds_an_old_runner_image(lab: &mut Lab) {
+    let schedule = lab.admin("kubectl get -n society-registry cronjob/golden -o 'jsonpath={.spec.schedule}'");
+    assert!(schedule.ends_with(" * * 0"), "`{schedule}` is not weekly");
     let good =
         ["ok: the registry answers", "ok: the runner's image is 0.0 days old", "ok: no runner was left", "ok: pushed"];
     lab.expect("ada", "hatrack build --check", 0, &good);
     let rebuild = |age: &str| {
-        let steps = format!("FROM {BASE}\nRUN apk upgrade");
+        // For both platforms, as the CronJob builds it, but without an emulator.
+        let steps =
+            format!("FROM --platform=$BUILDPLATFORM {BASE} AS own\nRUN apk upgrade\nFROM scratch\nCOPY --from=own / /");
         let date = format!("--build-arg SOURCE_DATE_EPOCH=$(date -d '{age} ago' +%s)");
         lab.expect(
             "gil",
-            &format!("echo '{steps}' >Dockerfile; hatrack build --hat golden -t runner --no-cache {date}"),
+            &format!("echo '{steps}' >Dockerfile; hatrack build --hat golden -t runner --platform linux/amd64,linux/arm64 --no-cache {date}"),
             0,
             &[],
         );
@@ -183,35 +187,60 @@ pub async fn registry_that_is_away_fails_the_build_and_the_check(lab: &mut Lab) 
     assert_eq!(lab.status("", "GET", "images/builder/busybox", "manifests/latest"), "200");
 }
 
-/// zot gets the rules of the manifest, with all of their times over, and one tag in the place of ten.
-pub async fn old_images_and_caches_are_collected(lab: &mut Lab) {
-    let digests = ["1", "2", "2"].map(|tag| {
-        lab.project("RUN cat /proc/sys/kernel/random/uuid >/once");
-        lab.expect("ada", &format!("hatrack build -t aged:{tag} --no-cache 2>/dev/null"), 0, &[])
-    });
-    let config = "kubectl get -n society-registry configmap/registry -o json";
-    lab.admin(&format!("{config} | jq 'del(.metadata.resourceVersion)' >../rules"));
-    let brief = r#"s/\\"[0-9]+h\\"/\\"1s\\"/g; s/Timeout\\": \\"1s/Timeout\\": \\"1h/g; s/(PushedCount\\": )10/\11/"#;
-    lab.admin(&format!("sed -E '{brief}' ../rules | kubectl replace -f -"));
+/// Restarts zot with the configuration of the manifest, changed by a filter of jq.
+async fn configure(lab: &mut Lab, filter: &str) {
+    let config = "hatrack manifests builds | kubectl create --dry-run=client -o json -f -";
+    let change = format!(r#"select(.data."config.json") | .data."config.json" |= (fromjson | {filter} | tojson)"#);
+    lab.admin(&format!("{config} | jq '{change}' | kubectl replace -f -"));
     stop_registry(lab).await;
     start_registry(lab).await;
-    let collected = async {
-        while !lab
-            .on_node(&format!(
-                "cd /var/lib/registry; ls cache/builder/aged/blobs/* images/builder/aged/blobs/*/{}",
-                &digests[1][7..]
-            ))
-            .is_empty()
-        {
+}
+
+pub async fn check_finds_broken_storage_and_an_open_registry(lab: &mut Lab) {
+    let index = "/var/lib/registry/golden/runner/index.json";
+    lab.on_node(&format!("chmod 0 {index}"));
+    lab.expect("ada", "hatrack build --check", 1, &["zot cannot read its storage"]);
+    assert!(metric(lab, "up") < 1.0);
+    lab.on_node(&format!("chmod 600 {index}"));
+    configure(lab, "del(.http.auth)").await;
+    lab.expect("ada", "hatrack build --check", 1, &["a push of any build to golden/ with 202"]);
+    configure(lab, ".").await;
+}
+
+/// Waits until the registry's volume has none of these files.
+async fn collected(lab: &Lab, files: &str) {
+    let gone = async {
+        while !lab.on_node(&format!("cd /var/lib/registry; ls {files}")).is_empty() {
             sleep(Duration::from_millis(500)).await;
         }
     };
-    soon("the collection", collected).await;
-    let status = |reference: &str| lab.status("", "GET", "images/builder/aged", &format!("manifests/{reference}"));
-    assert_eq!([status("1"), status(&digests[1]), status("2")], ["404", "404", "200"]);
-    lab.admin("kubectl replace -f ../rules");
-    stop_registry(lab).await;
-    start_registry(lab).await;
+    soon("the collection", gone).await;
+}
+
+/// zot gets the rules of the manifest with one tag in the place of ten, and then with all of their times over.
+pub async fn old_images_and_caches_are_collected(lab: &mut Lab) {
+    let digests = ["1.0", "a", "b", "b"].map(|tag| {
+        lab.project("RUN cat /proc/sys/kernel/random/uuid >/once");
+        lab.expect("ada", &format!("hatrack build -t aged:{tag} --no-cache 2>/dev/null"), 0, &[])
+    });
+    let statuses = |lab: &Lab| {
+        ["1.0", "a", &digests[2], "b"]
+            .map(|name| lab.status("", "GET", "images/builder/aged", &format!("manifests/{name}")))
+    };
+    // A layer of no image shows when the collection has been there.
+    let strays =
+        ["images", "cache"].map(|folder| format!("{folder}/builder/aged/blobs/sha256/{}", "0".repeat(64))).join(" ");
+    lab.on_node(&format!("cd /var/lib/registry; echo stray | tee {strays}"));
+    let often = r#"(.storage | .gcDelay, .gcInterval, .retention.delay) = "1s" | (.. | .mostRecentlyPushedCount? | values) = 1"#;
+    configure(lab, often).await;
+    collected(lab, &strays).await;
+    assert_eq!(statuses(lab), ["200"; 4]);
+    assert_ne!(lab.on_node("ls /var/lib/registry/cache/builder/aged/blobs/*"), "");
+
+    configure(lab, &format!(r#"{often} | (.. | .pushedWithin?, .pulledWithin? | values) = "1s""#)).await;
+    collected(lab, &format!("cache/builder/aged/blobs/* images/builder/aged/blobs/*/{}", &digests[2][7..])).await;
+    assert_eq!(statuses(lab), ["200", "404", "404", "200"]);
+    configure(lab, ".").await;
     // The newest of each image is left.
     lab.expect("ada", &format!("echo 'FROM {BUSYBOX}' >Dockerfile; hatrack build -t after"), 0, &[]);
 }

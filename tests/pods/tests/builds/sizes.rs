@@ -2,7 +2,7 @@
 
 use hatrack_api::build::Peaks;
 
-use crate::lab::Lab;
+use crate::lab::{Lab, ends};
 
 /// Steps that hold this many MiB for long enough to be seen.
 fn needs(mebibytes: u32) -> String {
@@ -34,6 +34,18 @@ pub async fn size_comes_from_the_first_source_that_answers(lab: &mut Lab) {
     chosen("--size small", "size small from `--size`");
 }
 
+/// With cgroup v2, a lack of memory can look like this.
+pub async fn killed_runner_has_lacked_memory(lab: &mut Lab) {
+    let build = lab.waiting_build("--size large").await;
+    lab.on_node("kill -9 $(ps -o ppid= -p $(pidof buildkitd))");
+    ends(build, 1, "has no larger size").await;
+}
+
+pub async fn step_is_told_its_cores(lab: &mut Lab) {
+    lab.project("ARG HATRACK_CPUS\nRUN echo $((HATRACK_CPUS * 100)) percent");
+    lab.expect("ada", "hatrack build -t cores", 0, &[" 100 percent"]);
+}
+
 pub async fn lack_of_memory_is_tried_once_more(lab: &mut Lab) {
     let needs = |mebibytes: u32| format!("RUN dd if=/dev/zero of=/dev/null bs={mebibytes}M count=1");
     lab.project(&needs(700));
@@ -43,7 +55,7 @@ pub async fn lack_of_memory_is_tried_once_more(lab: &mut Lab) {
         0,
         &["out of memory at size small (600Mi): trying once more at medium (1Gi)", "ok: pushed"],
     );
-    assert_eq!((lab.jobs(), peaks(lab, "builder.hungry")[0]), (2, 600));
+    assert!(matches!((lab.jobs(), &peaks(lab, "builder.hungry")[..]), (2, [600..])));
     // It would fit the third size.
     lab.project(&needs(1500));
     lab.expect(
@@ -52,7 +64,7 @@ pub async fn lack_of_memory_is_tried_once_more(lab: &mut Lab) {
         1,
         &["no: the build ran out of memory at size small (600Mi) and at medium (1Gi)", "--size large"],
     );
-    assert_eq!(lab.jobs(), 4);
+    assert_eq!((lab.jobs(), peaks(lab, "builder.hungry").len()), (4, 1));
     lab.add_builder("narrow", &[("only", "600Mi")]);
     lab.add_person("nia", "--wear narrow", "narrow").await;
     lab.expect("nia", "hatrack build -t hungry --hat narrow", 1, &["at size only (600Mi)\n", "has no larger size"]);
