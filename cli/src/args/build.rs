@@ -42,6 +42,7 @@ pub struct Build {
 
     /// Set a build argument; everybody who may read bindings can read it
     #[arg(long, value_name = "NAME=VALUE", value_parser = variable)]
+    #[expect(clippy::struct_field_names, reason = "it is the name of the flag")]
     pub build_arg: Vec<Variable>,
 
     /// `linux/amd64`, `linux/arm64` or both [default: that of most control planes and workers]
