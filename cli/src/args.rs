@@ -33,7 +33,7 @@ pub use self::op::{
 };
 pub use self::options::{ClusterOptions, Format, MachineOptions, NamespaceOptions, OutputOptions};
 pub use self::person::{AddPerson, KubeconfigOptions, ListPeople, ManifestFormat, Person, PersonVerb, RemovePerson};
-pub use self::program::{Completions, Init, Manual, Mcp, ProbeNvml};
+pub use self::program::{Completions, Init, Manual, Mcp};
 pub use self::proposals::{ApplyProposals, CreateProposal, Proposal, ProposalVerb, Proposals, ReviewProposal};
 pub use self::run::{Forward, Logs, Run, RunFiles};
 pub use self::token::{CreateToken, ListTokens, RevokeToken, Token, TokenVerb};
@@ -114,8 +114,9 @@ pub enum Command {
     Manifests(Manifests),
     Completions(Completions),
     Manual(Manual),
+    #[cfg(target_os = "linux")]
     #[command(name = hatrack_discover::nvidia::probe::SUBCOMMAND, hide = true)]
-    ProbeNvml(ProbeNvml),
+    ProbeNvml(program::ProbeNvml),
     #[command(subcommand, hide = true)]
     RunFiles(RunFiles),
 }

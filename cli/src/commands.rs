@@ -43,8 +43,6 @@ mod why;
 
 use std::process::ExitCode;
 
-use hatrack_discover::nvidia;
-
 use crate::args::Command;
 use crate::exit::Exit;
 use crate::output::Printer;
@@ -90,7 +88,8 @@ pub fn run(command: Command, printer: &Printer) -> anyhow::Result<ExitCode> {
         Command::Completions(options) => completions::run(&options, printer),
         Command::Manual(options) => manual::run(&options, printer),
         // Without a runtime, because NVML may never return.
-        Command::ProbeNvml(options) => return Ok(nvidia::probe::run(options.watch)),
+        #[cfg(target_os = "linux")]
+        Command::ProbeNvml(options) => return Ok(hatrack_discover::nvidia::probe::run(options.watch)),
     };
     Ok(exit?.into())
 }

@@ -1,14 +1,13 @@
 //! Discovers the hardware of this machine, or of another one from a copy of its file tree.
 
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::Path;
 use std::time::Duration;
 
 use hatrack_api::cluster_node::Identity;
 use hatrack_discover::host;
 use hatrack_discover::inventory::{self, Answers, Facts, Inventory};
 use hatrack_discover::names::Names;
-use hatrack_discover::nvidia::{self, probe};
+use hatrack_discover::nvidia;
 use hatrack_discover::pci::{self, LinkNow};
 use hatrack_discover::phone::adb;
 use hatrack_discover::root::Root;
@@ -21,7 +20,11 @@ use crate::errors::CommandError;
 const ADB_SERVER: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 5037);
 
 /// This program, even if its file has been replaced since the start (proc(5)).
+#[cfg(target_os = "linux")]
 const OWN_EXECUTABLE: &str = "/proc/self/exe";
+
+/// Discovery reads `/sys` and `/proc`, so only Linux can be a node.
+pub const CAN_BE_NODE: bool = cfg!(target_os = "linux");
 
 /// The facts about a machine, before its devices have names.
 pub struct Scan {
@@ -73,7 +76,17 @@ pub fn identity() -> Identity {
     host::collect(&Root::machine()).identity
 }
 
+/// Without this, a Mac would pass for a machine without devices.
+pub fn must_be_discoverable(options: &MachineOptions) -> Result<(), CommandError> {
+    if CAN_BE_NODE || options.root.is_some() {
+        return Ok(());
+    }
+    Err(CommandError::failed("discovering the devices of this machine needs Linux")
+        .with_hint("run this on a Linux machine, or use `--root DIR` with a copy of its /sys, /proc and /etc"))
+}
+
 fn root(options: &MachineOptions) -> Result<Root, CommandError> {
+    must_be_discoverable(options)?;
     let root = match &options.root {
         None => Root::machine(),
         Some(path) if path.join("sys").is_dir() || path.join("proc").is_dir() => Root::at(path),
@@ -89,12 +102,18 @@ fn root(options: &MachineOptions) -> Result<Root, CommandError> {
 }
 
 /// Queries NVML. It describes only this machine, so it is not used for a copied tree.
+#[cfg(target_os = "linux")]
 async fn ask_nvml(root: &Root, facts: &Facts, deadline: Duration) -> nvidia::View {
     if root.is_machine() && facts.concern_nvml() {
-        probe::ask(Path::new(OWN_EXECUTABLE), deadline).await
+        nvidia::probe::ask(std::path::Path::new(OWN_EXECUTABLE), deadline).await
     } else {
         nvidia::View::default()
     }
+}
+
+#[cfg(not(target_os = "linux"))]
+fn ask_nvml(_: &Root, _: &Facts, _: Duration) -> impl Future<Output = nvidia::View> {
+    std::future::ready(nvidia::View::default())
 }
 
 /// Queries the adb server. For a copied tree, only if its address is given.

@@ -50,6 +50,18 @@ fn main() -> ExitCode {
     let clock = clock::init();
     let arguments = Arguments::parse();
     let printer = Printer::new(arguments.color.into());
+    #[cfg(target_os = "macos")]
+    allow_more_files();
     let ran = clock.map_err(Into::into).and_then(|()| commands::run(arguments.command, &printer));
     ran.unwrap_or_else(|error| errors::report(&error, &printer).into())
+}
+
+/// macOS allows 256 open files, and each of the 256 sessions of a tunnel takes three, here and in ssh. This sets the usual limit of Linux.
+#[cfg(target_os = "macos")]
+fn allow_more_files() {
+    use nix::sys::resource::{Resource, getrlimit, setrlimit};
+
+    if let Ok((soft, hard)) = getrlimit(Resource::RLIMIT_NOFILE) {
+        _ = setrlimit(Resource::RLIMIT_NOFILE, soft.max(1024).min(hard), hard);
+    }
 }

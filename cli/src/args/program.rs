@@ -9,6 +9,7 @@ use super::hats::IdentityOptions;
 use super::options::ClusterOptions;
 
 /// Query NVML and print the answer. Other commands run this as a process of its own, which they can kill if NVML hangs.
+#[cfg(target_os = "linux")]
 #[derive(Debug, Args)]
 pub struct ProbeNvml {
     /// Continue and print each change

@@ -77,6 +77,7 @@ impl Folder {
         .concat()
     }
 
+    #[cfg(target_os = "linux")]
     pub fn failed_to(&self, action: &'static str, source: io::Error) -> Error {
         failed(action, &self.path)(source)
     }

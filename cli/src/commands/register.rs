@@ -11,6 +11,7 @@ use crate::output::Printer;
 use crate::registration::{self, Registered, SpecOptions};
 
 pub async fn run(options: Register, printer: &Printer) -> anyhow::Result<Exit> {
+    machine::must_be_discoverable(&options.machine)?;
     let cluster = Cluster::open(&options.cluster).await?;
     let is_class_chosen = options.class.is_none();
     let spec = SpecOptions { class: options.class, profile: options.profile, expects: options.expect };

@@ -25,6 +25,7 @@ use crate::view::{bindings, nodes};
 use crate::{machine, starter};
 
 pub async fn run(options: Try, printer: &Printer) -> anyhow::Result<Exit> {
+    machine::must_be_discoverable(&options.machine)?;
     let folder = Folder::at(match options.cluster {
         Some(folder) => folder,
         None => new_folder()?,

@@ -22,6 +22,7 @@ pub mod gauges;
 mod given_id;
 pub mod gpu;
 pub mod host;
+#[cfg(target_os = "linux")]
 pub mod hotplug;
 pub mod intended;
 pub mod inventory;

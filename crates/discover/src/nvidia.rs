@@ -1,7 +1,9 @@
 //! NVIDIA GPUs: the driver's files in `/proc/driver/nvidia`, and NVML in a child process that can be killed.
 
 mod health;
+#[cfg(target_os = "linux")]
 mod nvml;
+#[cfg(target_os = "linux")]
 pub mod probe;
 pub mod procfs;
 mod xid;

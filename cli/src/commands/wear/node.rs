@@ -77,12 +77,15 @@ async fn find_this_machine(cluster: &Cluster, hat: &Hat) -> anyhow::Result<Strin
             let message = format!("{} needs a node, and this machine is no node of the cluster", hat.name_any());
             let mut devices = hat.spec.requirements.iter().flat_map(|requirements| &requirements.devices);
             let join = match cluster {
-                Cluster::Folder(_) => format!("`hatrack register{option}` adds this machine"),
+                Cluster::Folder(_) if machine::CAN_BE_NODE => format!("`hatrack register{option}` adds this machine"),
                 Cluster::Kubernetes(_) if devices.any(|devices| devices.class == DeviceClass::Phone) => {
                     "`tunnel: true` in the hat brings its phones to this computer".to_owned()
                 }
                 Cluster::Kubernetes(_) if hat.spec.run.is_some() => "`hatrack run` takes the command there".to_owned(),
-                Cluster::Kubernetes(_) => "`hatrack token create` enrolls this machine".to_owned(),
+                Cluster::Kubernetes(_) if machine::CAN_BE_NODE => {
+                    "`hatrack token create` enrolls this machine".to_owned()
+                }
+                _ => "a node needs Linux".to_owned(),
             };
             let hint = format!(
                 "run the command on a node that `hatrack nodes{option}` lists, or request the hat without a command; {join}"
@@ -118,7 +121,8 @@ fn is_revoked(node: &ClusterNode) -> bool {
 fn is_machine(node: &ClusterNode, this: &Identity) -> bool {
     identity(node).is_some_and(|theirs| match (&theirs.machine_id, &this.machine_id) {
         (Some(theirs), Some(ours)) => theirs == ours,
-        _ => theirs.hostname == this.hostname,
+        // The identity of a Mac is empty, as that of a copied tree can be.
+        _ => machine::CAN_BE_NODE && theirs.hostname == this.hostname,
     })
 }
 
