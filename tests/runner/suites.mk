@@ -86,6 +86,7 @@ aarch64: setup setup-aarch64
 	$(STEP) tests/aarch64/run discovery
 	$(STEP) tests/aarch64/run package
 	$(STEP) tests/aarch64/run registration
+	$(STEP) tests/aarch64/macos
 
 nix: setup-nix
 	$(STEP) tests/nix/run hosts outputs tests repositories examples
