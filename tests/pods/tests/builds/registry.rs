@@ -231,7 +231,8 @@ pub async fn old_images_and_caches_are_collected(lab: &mut Lab) {
     let strays =
         ["images", "cache"].map(|folder| format!("{folder}/builder/aged/blobs/sha256/{}", "0".repeat(64))).join(" ");
     lab.on_node(&format!("cd /var/lib/registry; echo stray | tee {strays}"));
-    let often = r#"(.storage | .gcDelay, .gcInterval, .retention.delay) = "1s" | (.. | .mostRecentlyPushedCount? | values) = 1"#;
+    let often = r#"(.storage | .gcDelay, .gcInterval, .retention.delay) = "1s" | .storage.gcMaxSchedulerDelay = "1ms"
+        | (.. | .mostRecentlyPushedCount? | values) = 1"#;
     configure(lab, often).await;
     collected(lab, &strays).await;
     assert_eq!(statuses(lab), ["200"; 4]);

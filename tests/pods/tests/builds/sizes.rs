@@ -55,7 +55,7 @@ pub async fn lack_of_memory_is_tried_once_more(lab: &mut Lab) {
         0,
         &["out of memory at size small (600Mi): trying once more at medium (1Gi)", "ok: pushed"],
     );
-    assert!(matches!((lab.jobs(), &peaks(lab, "builder.hungry")[..]), (2, [600..])));
+    assert!(matches!((lab.jobs(), &peaks(lab, "builder.hungry")[..]), (2, [600..1024])));
     // It would fit the third size.
     lab.project(&needs(1500));
     lab.expect(
