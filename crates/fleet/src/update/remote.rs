@@ -35,7 +35,7 @@ pub struct Remote<'a> {
 impl Remote<'_> {
     /// The address in the flake, else the first that the machine reports, else its name.
     pub fn address(&self, host: &Host) -> String {
-        let reported = || self.members.get(&host.name)?.addresses.iter().find_map(|it| it.parse::<IpAddr>().ok());
+        let reported = || first_address(&self.members.get(&host.name)?.addresses);
         host.address.or_else(reported).map_or_else(|| host.name.clone(), |address| address.to_string())
     }
 
@@ -140,5 +140,26 @@ impl Backend for Remote<'_> {
 
     fn finish(&self, name: &str, outcome: &UpdateOutcome) {
         self.progress.finish(name, in_words(outcome));
+    }
+}
+
+/// One of a tailnet comes last, because hosts do not reach each other by it.
+fn first_address(reported: &[String]) -> Option<IpAddr> {
+    reported.iter().filter_map(|address| address.parse().ok()).min_by_key(|address| match address {
+        IpAddr::V4(address) => matches!(address.octets(), [100, 64..128, ..]),
+        IpAddr::V6(address) => address.segments().starts_with(&[0xfd7a, 0x115c, 0xa1e0]),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn address_of_a_tailnet_is_the_last_choice() {
+        let first = |reported: [&str; 3]| first_address(&reported.map(String::from)).unwrap().to_string();
+        assert_eq!(first(["100.64.0.3", "192.168.1.7", "192.168.2.7"]), "192.168.1.7");
+        assert_eq!(first(["100.64.0.3", "fd7a:115c:a1e0::3", "fdaa::7"]), "fdaa::7");
+        assert_eq!(first(["none", "100.64.0.3", "fd7a:115c:a1e0::3"]), "100.64.0.3");
     }
 }
