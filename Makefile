@@ -27,11 +27,11 @@ crates: rust
 # Agent and plugin are built alone, as the flake builds them: the features that other programs select would add to their size.
 bench: rust setup
 	@tests/setup bench
-	cargo build --profile packaged $(addprefix --package hatrack-,operator fleet keeper bench) --package hatrack
+	cargo build --profile packaged $(addprefix --package hatrack-,operator fleet keeper lend bench) --package hatrack
 	cargo build --profile packaged --package hatrack-agent
 	cargo build --profile packaged --package hatrack-dra
 	ulimit -n "$$(ulimit -Hn)" && built="$${CARGO_TARGET_DIR:-target}/packaged" && \
-	HATRACK_AGENT="$$built/hatrack-agent" HATRACK_OPERATOR="$$built/hatrack-operator" HATRACK_FLEET="$$built/hatrack-fleet" \
+	HATRACK_AGENT="$$built/hatrack-agent" HATRACK_OPERATOR="$$built/hatrack-operator" HATRACK_FLEET="$$built/hatrack-fleet" HATRACK_LEND="$$built/hatrack-lend" \
 	HATRACK_KEEPER="$$built/hatrack-keeper" HATRACK_DRA="$$built/hatrack-dra" HATRACK_CLI="$$built/hatrack" "$$built/hatrack-bench" $(TOPICS)
 
 # The pictures of docs/pictures.md.

@@ -24,8 +24,9 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - run: rustup default 1.95
-      - run: cargo build --locked --package hatrack
+      - run: cargo build --locked --package hatrack --package hatrack-lend
       - run: echo "$PWD/target/debug" >>"$GITHUB_PATH"
+      - run: hatrack-lend key sender | grep '^U'
       - name: Refuse to discover the Mac
         run: |
           for command in discover try register; do

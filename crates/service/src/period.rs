@@ -1,6 +1,7 @@
 //! Durations in configuration files.
 
 use std::fmt;
+use std::str::FromStr;
 use std::time::Duration;
 
 use jiff::SignedDuration;
@@ -45,11 +46,18 @@ impl Serialize for Period {
 
 impl<'de> Deserialize<'de> for Period {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let text = String::deserialize(deserializer)?;
+        String::deserialize(deserializer)?.parse().map_err(D::Error::custom)
+    }
+}
+
+impl FromStr for Period {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
         let signed: SignedDuration =
-            text.parse().map_err(|_| D::Error::custom(format!("`{text}` is not a duration such as `10s` or `5m`")))?;
+            text.parse().map_err(|_| format!("`{text}` is not a duration such as `10s` or `5m`"))?;
         let length = Duration::try_from(signed).ok().filter(|length| !length.is_zero());
-        length.map(Self).ok_or_else(|| D::Error::custom(format!("`{text}` must be above zero")))
+        length.map(Self).ok_or_else(|| format!("`{text}` must be above zero"))
     }
 }
 

@@ -11,6 +11,7 @@ mod fleet;
 mod folder;
 mod footprint;
 mod history;
+mod lending;
 mod load;
 mod machine;
 mod operator;
@@ -51,7 +52,7 @@ const LIMIT: Duration = Duration::from_mins(30);
 
 /// Measures what hatrack costs on this machine
 ///
-/// HATRACK_AGENT, HATRACK_OPERATOR, HATRACK_FLEET, HATRACK_KEEPER, HATRACK_DRA and HATRACK_CLI name the programs to measure. `make bench TOPICS=...`
+/// HATRACK_AGENT, HATRACK_OPERATOR, HATRACK_FLEET, HATRACK_KEEPER, HATRACK_DRA, HATRACK_LEND and HATRACK_CLI name the programs to measure. `make bench TOPICS=...`
 /// builds them and sets these.
 #[derive(Parser)]
 struct Arguments {
@@ -85,6 +86,8 @@ enum Topic {
     Runs,
     /// `hatrack build` on that kubelet, beside `buildctl` with a daemon that already runs; needs root
     Builds,
+    /// The start and the end of a job on a lent virtual machine, beside `podman run`; needs root
+    Lending,
     /// From `hatrack op ask` to the start of the unit, and orders per second; needs root
     Repair,
     /// Start and memory of the operator
@@ -137,6 +140,7 @@ async fn measure(table: &mut Table, topic: Topic) -> Result<()> {
         Topic::Tunnel => tunnel::measure(table).await,
         Topic::Runs => runs::measure(table).await,
         Topic::Builds => builds::measure(table).await,
+        Topic::Lending => lending::measure(table).await,
         Topic::Repair => repair::measure(table).await,
         Topic::Operator => operator::measure(table, &*plane().await?).await,
         Topic::Writes => writes::measure(&ControlPlane::private(Options::default()).await?).await,

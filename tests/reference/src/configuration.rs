@@ -7,7 +7,7 @@ use crate::markdown::{blocks, code, lines, sentence, table, values};
 use crate::page::Page;
 use crate::source::{doc_comment, in_repository, items, serde, serde_name, variants};
 
-const FILES: [&str; 5] = ["agent.toml", "token.toml", "operator.toml", "ops.toml", "keeper.toml"];
+const FILES: [&str; 6] = ["agent.toml", "token.toml", "operator.toml", "ops.toml", "keeper.toml", "lend.toml"];
 
 const INTRODUCTION: &str = "\
 The files are TOML, and an unknown key is an error. Flags override `HATRACK_*` variables, which override the file. On NixOS, the \

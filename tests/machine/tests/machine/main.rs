@@ -9,6 +9,7 @@ mod disks;
 mod enrollment;
 mod faults;
 mod kubelet;
+mod lending;
 mod mirror;
 mod netboot;
 mod package;

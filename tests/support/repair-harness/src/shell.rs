@@ -27,7 +27,7 @@ pub struct Output {
 }
 
 impl Shell {
-    pub(crate) fn new(home: &Path) -> Self {
+    pub fn new(home: &Path) -> Self {
         std::fs::create_dir_all(home.join("bin")).unwrap();
         let path = format!("{}/bin:{}", home.display(), std::env::var("PATH").unwrap());
         Self { home: home.to_owned(), variables: [("HOME", home.into()), ("PATH", path.into())].into() }

@@ -57,6 +57,7 @@ pub use fault_proxy::{FaultProxy, Matcher, Recorded, Response};
 pub use fingerprint::fingerprint;
 pub use manager::Manager;
 pub use manifests::load as manifests;
+pub use ports::Reservation;
 pub use program::{PATIENCE, Program, soon, timed};
 pub use servers::{Options, Server};
 pub use sshd::Sshd;

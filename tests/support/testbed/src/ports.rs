@@ -6,25 +6,24 @@ use tokio::net::{TcpListener, TcpSocket};
 
 use crate::error::{Error, Result};
 
-/// A port of 127.0.0.1 that nobody else can take: a socket is bound to it and never listens.
-/// Only sockets of the same user that set SO_REUSEPORT, as ours and those of Kubernetes' servers
-/// with `--permit-port-sharing` do, can be bound beside it; while none of them listens, the
-/// kernel refuses connections.
+/// A port of 127.0.0.1 that the kernel gives to nobody else: a socket is bound to it and never listens.
+/// A server that names the port and sets SO_REUSEPORT or SO_REUSEADDR can be bound beside it; while none
+/// listens, the kernel refuses connections.
 #[derive(Debug)]
-pub(crate) struct Reservation {
+pub struct Reservation {
     address: SocketAddr,
     _socket: TcpSocket,
 }
 
 impl Reservation {
     /// Reserves a port that the kernel chooses.
-    pub(crate) fn new() -> Result<Self> {
+    pub fn new() -> Result<Self> {
         let socket = bind(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)))?;
         let address = socket.local_addr().map_err(Error::socket("read the address of a socket"))?;
         Ok(Self { address, _socket: socket })
     }
 
-    pub(crate) fn address(&self) -> SocketAddr {
+    pub fn address(&self) -> SocketAddr {
         self.address
     }
 
