@@ -84,6 +84,7 @@ rec {
           runsAgents = with host.config.hatrack.society.agents; enable && workloads;
           stores = with host.config.hatrack; k3s.enable && longhorn.enable && longhorn.storage;
           serves = with host.config.hatrack.k3s; enable && role == "server";
+          tailnet = host.config.hatrack.tailnet.shared;
           writesLedger = host.config.hatrack.ops.ledger.enable;
           disks = map (disk: disk.device) (lib.attrValues host.config.disko.devices.disk);
         }

@@ -22,6 +22,7 @@ let
     k3s = ./kubernetes/k3s.nix;
     keeper = ./repair/keeper.nix;
     ledger = ./repair/ledger.nix;
+    lending = ./computers/lending.nix;
     longhorn = ./kubernetes/longhorn.nix;
     manifests = ./kubernetes/manifests.nix;
     monitoring = ./monitoring/monitoring.nix;
@@ -37,6 +38,7 @@ let
     secrets = ./host/secrets.nix;
     society = ./kubernetes/society.nix;
     static-address = ./host/static-address.nix;
+    tailnet = ./computers/tailnet.nix;
     tpm = ./host/tpm.nix;
     trial = ./fleet/trial.nix;
     tunnel = ./agent/tunnel.nix;

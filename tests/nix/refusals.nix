@@ -126,6 +126,15 @@ let
     sshKeyFile = "/run/update-key";
   };
 
+  # A valid server of a tailnet, with other options of hatrack.tailnet.
+  tailnet = lib.mergeAttrs {
+    enable = true;
+    server = "subject";
+    url = "https://tailnet.example.org";
+  };
+
+  nkey = "U${lib.strings.replicate 55 "A"}";
+
   # A valid monitoring host, with further options of hatrack.monitoring.
   monitoring =
     options:
@@ -479,6 +488,62 @@ let
       hatrack.tunnel.enable = true;
       services.openssh.settings.AllowUsers = [ "root" ];
       __words = "keeps the tunnel closed: add hatrack-gate";
+    };
+    "a tailnet without a URL".worker = {
+      hatrack.tailnet = tailnet { url = null; };
+      __words = "hatrack.tailnet.url of subject is not set";
+    };
+    "a tailnet without a server".worker = {
+      hatrack.tailnet = tailnet { server = null; };
+      __words = "choose among subject";
+    };
+    "a tailnet whose server is no member".worker = {
+      hatrack.tailnet = tailnet { server = "founder"; };
+      __words = "choose among subject";
+    };
+    "a tailnet with two servers".worker = {
+      hatrack.tailnet = tailnet { };
+      __others.gate = {
+        class = "worker";
+        system = "x86_64-linux";
+        modules = [ { hatrack.tailnet = tailnet { server = "gate"; }; } ];
+      };
+      __words = "differs from that of another host";
+    };
+    "a tailnet whose domain hides its server".worker = {
+      hatrack.tailnet = tailnet { domain = "example.org"; };
+      __words = "is inside hatrack.tailnet.domain";
+    };
+    "a tailnet without a policy".worker = {
+      hatrack.tailnet = tailnet { };
+      services.headscale.settings.policy.path = lib.mkForce null;
+      __words = "every computer could reach every other";
+    };
+    "a tailnet with its policy in the database".worker = {
+      hatrack.tailnet = tailnet { };
+      services.headscale.settings.policy.mode = lib.mkForce "database";
+      __words = "every computer could reach every other";
+    };
+    "a lender with a dot in its name".worker = {
+      hatrack.lending.enable = true;
+      hatrack.lending.lenders."ada.desk" = nkey;
+      __words = "has the name `ada.desk`";
+    };
+    "a sender with a private key".worker = {
+      hatrack.lending.enable = true;
+      hatrack.lending.senders.ada = "S${nkey}A";
+      __words = "senders.ada of subject is not a public key";
+    };
+    "a lender with the key of a sender".worker = {
+      hatrack.lending.enable = true;
+      hatrack.lending.lenders.desk = nkey;
+      hatrack.lending.senders.ada = nkey;
+      __words = "has the key of another lender or sender";
+    };
+    "more than 100 lenders".worker = {
+      hatrack.lending.enable = true;
+      hatrack.lending.lenders = lib.genAttrs (lib.genList toString 101) (_: nkey);
+      __words = "has more than 100 entries";
     };
     "runs without the images".worker = {
       hatrack.society.agents.images = false;
@@ -1309,6 +1374,19 @@ let
       }
     );
 
+  # Values that the types of the tailnet and of the queue must refuse.
+  computers =
+    let
+      inherit (subject.options.hatrack) lending tailnet;
+      refuses = type: value: lib.optional (type.check value) "${toString value} is accepted";
+    in
+    refuses tailnet.url.type "http://tailnet.example.org"
+    ++ refuses tailnet.url.type "https://tailnet.example.org:8443"
+    ++ refuses tailnet.url.type "https://10.0.0.1"
+    ++ refuses tailnet.domain.type "tailnet internal"
+    ++ refuses tailnet.people.type.nestedTypes.elemType "*"
+    ++ refuses lending.port.type 443;
+
   # Tests the type of IP addresses.
   address = subject.options.hatrack.host.address.type;
   addresses =
@@ -1348,5 +1426,6 @@ in
     ++ entries
     ++ disks
     ++ addresses
+    ++ computers
     ++ installed;
 }

@@ -111,6 +111,21 @@ let
     monitors = true;
   };
 
+  computers.hatrack = {
+    lending = {
+      enable = true;
+      lenders.ada = "U${lib.strings.replicate 55 "A"}";
+      openFirewall = true;
+      senders.ada = "U${lib.strings.replicate 55 "B"}";
+    };
+    tailnet = {
+      enable = true;
+      people = [ "ada" ];
+      server = "founder";
+      url = "https://tailnet.example.org";
+    };
+  };
+
   updates.hatrack.updates = {
     enable = true;
     flake = "https://example.org/cluster.git";
@@ -147,6 +162,7 @@ let
         founder
         network
         (static "a0:36:9f:12:34:56")
+        computers
         repair
         updates
         {

@@ -378,5 +378,6 @@ texts
 // runs
 // nodes
 // import ./builds.nix self
+// import ./computers.nix self
 // import ./monitoring.nix self
 // import ./repair.nix self
