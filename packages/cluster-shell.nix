@@ -6,23 +6,27 @@
   hatrack-install,
   jq,
   kubectl,
+  lib,
   mkShellNoCC,
   nixos-rebuild-ng,
   openssl,
   sops,
+  stdenv,
   zstd,
 }:
 mkShellNoCC {
   packages = [
     age
     hatrack
-    hatrack-init
-    hatrack-install
     jq
     kubectl
-    nixos-rebuild-ng
     openssl
     sops
     zstd
+  ]
+  ++ lib.optionals stdenv.hostPlatform.isLinux [
+    hatrack-init
+    hatrack-install
+    nixos-rebuild-ng
   ];
 }

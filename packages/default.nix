@@ -15,6 +15,12 @@ final: _prev: {
     description = "Repairs machines from outside Kubernetes, by signed orders";
   };
 
+  hatrack-lend = final.callPackage ./workspace.nix {
+    crate = "hatrack-lend";
+    description = "Runs the jobs of a cluster on idle computers";
+    forMac = true;
+  };
+
   hatrack-notify = final.callPackage ./workspace.nix {
     crate = "hatrack-notify";
     description = "Relays the alerts of Alertmanager to ntfy and SMS";
@@ -23,11 +29,14 @@ final: _prev: {
   hatrack-operator = final.callPackage ./workspace.nix {
     crate = "hatrack-operator";
     description = "Schedules hats on the machines of a cluster";
+    # For the sandbox.
+    forMac = true;
   };
 
   hatrack = final.callPackage ./workspace.nix {
     crate = "hatrack";
     description = "Command line of hatrack: shows the machines of a cluster and manages hats";
+    forMac = true;
     selfDescribing = true;
   };
 
@@ -57,4 +66,5 @@ final: _prev: {
   hatrack-init = final.callPackage ./init.nix { };
   hatrack-install = final.callPackage ./install.nix { };
   hatrack-new = final.callPackage ./new.nix { };
+  hatrack-sandbox = final.callPackage ./sandbox.nix { };
 }

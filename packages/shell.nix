@@ -7,6 +7,7 @@
   hatrack,
   hatrack-init,
   kubectl,
+  lib,
   mkShell,
   nixos-anywhere,
   rust-analyzer,
@@ -14,6 +15,7 @@
   rustfmt,
   shellcheck,
   sops,
+  stdenv,
 }:
 mkShell {
   packages = [
@@ -22,13 +24,15 @@ mkShell {
     clippy
     go
     hatrack
-    hatrack-init
     kubectl
-    nixos-anywhere
     rust-analyzer
     rustc
     rustfmt
     shellcheck
     sops
+  ]
+  ++ lib.optionals stdenv.hostPlatform.isLinux [
+    hatrack-init
+    nixos-anywhere
   ];
 }

@@ -11,11 +11,14 @@
   # The package in the workspace. Its binary has the same name.
   crate,
   description,
+  # Whether the program also compiles for macOS.
+  forMac ? false,
   # Whether the program prints its own manual pages and completions.
   selfDescribing ? false,
 }:
 let
   inherit (lib) fileset;
+  inherit (stdenv.hostPlatform) isLinux;
 
   # Files that no crate reads. They are left out, so that a change to a host does not rebuild the agent.
   unrelated = fileset.unions (
@@ -68,7 +71,8 @@ rustPlatform.buildRustPackage {
 
   strictDeps = true;
   # The programs load NVML at run time, from the folder of the drivers on NixOS.
-  nativeBuildInputs = [ autoAddDriverRunpath ] ++ lib.optional selfDescribing installShellFiles;
+  nativeBuildInputs =
+    lib.optional isLinux autoAddDriverRunpath ++ lib.optional selfDescribing installShellFiles;
 
   buildType = "packaged";
   cargoBuildFlags = [
@@ -78,6 +82,8 @@ rustPlatform.buildRustPackage {
 
   # Tests that need an API server run only in `make test`, because a build has no network to fetch one.
   checkType = "debug";
+  # The tests use /proc and the tools of Linux.
+  doCheck = isLinux;
   # `script` gives a test its terminal, and another makes a repository.
   nativeCheckInputs = [
     gitMinimal
@@ -108,6 +114,7 @@ rustPlatform.buildRustPackage {
     platforms = [
       "aarch64-linux"
       "x86_64-linux"
-    ];
+    ]
+    ++ lib.optional forMac "aarch64-darwin";
   };
 }

@@ -89,10 +89,12 @@ hosts
     hatrack-init
     hatrack-install
     hatrack-keeper
+    hatrack-lend
     hatrack-new
     hatrack-notify
     hatrack-operator
     hatrack-restore
+    hatrack-sandbox
     ;
   nodes = inputs.self.packages.${system}.nodes;
   cluster-shell = inputs.self.devShells.${system}.cluster;

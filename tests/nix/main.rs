@@ -4,3 +4,4 @@ mod builds;
 mod first_hats;
 mod lock;
 mod operator_access;
+mod sandbox;

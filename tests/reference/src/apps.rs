@@ -8,7 +8,7 @@ use crate::page::Page;
 use crate::source::in_repository;
 
 /// Scripts of `packages/`, in the order in which a cluster needs them.
-const SCRIPTS: [&str; 5] = ["new", "init", "install", "backup", "restore"];
+const SCRIPTS: [&str; 6] = ["new", "init", "install", "backup", "restore", "sandbox"];
 
 const NO_APPS: [&str; 2] = ["look", "operator-access"];
 
