@@ -26,8 +26,12 @@
     let
       inherit (nixpkgs) lib;
       eachSystem = lib.genAttrs self.lib.systems;
-      pkgsFor = eachSystem (system: nixpkgs.legacyPackages.${system}.extend self.overlays.default);
+      pkgsFor = lib.genAttrs (self.lib.systems ++ [ "aarch64-darwin" ]) (
+        system: nixpkgs.legacyPackages.${system}.extend self.overlays.default
+      );
       eachPkgs = f: eachSystem (system: f pkgsFor.${system});
+      # A Mac is no host. It has only the named attributes.
+      withMac = names: f: eachPkgs f // { aarch64-darwin = lib.getAttrs names (f pkgsFor.aarch64-darwin); };
       formatting = eachPkgs (pkgs: inputs.treefmt-nix.lib.evalModule pkgs ./treefmt.nix);
       installer = import ./packages/installer.nix (
         lib.nixosSystem {
@@ -45,7 +49,7 @@
     {
       overlays.default = import ./packages;
 
-      packages = eachPkgs (pkgs: {
+      packages = withMac [ "default" "hatrack" "hatrack-lend" ] (pkgs: {
         inherit (pkgs)
           hatrack
           hatrack-agent
@@ -56,6 +60,7 @@
           hatrack-init
           hatrack-install
           hatrack-keeper
+          hatrack-lend
           hatrack-new
           hatrack-notify
           hatrack-operator
@@ -70,11 +75,13 @@
 
       nixosModules = import ./modules inputs;
 
+      homeModules.default = ./modules/computers/home.nix;
+
       lib = import ./lib inputs;
 
       nixosConfigurations = self.lib.mkCluster (import ./hosts inputs);
 
-      apps = eachPkgs (
+      apps = withMac [ "sandbox" ] (
         pkgs:
         let
           programs = pkgs // import ./packages/fleet.nix { inherit pkgs installer; };
@@ -93,6 +100,7 @@
             new = "Create the repository of a cluster";
             power = "Switch machines on and off";
             restore = "Bring the cluster back to a backup";
+            sandbox = "Run a cluster with simulated machines on this computer";
             update = "Bring the machines to the systems of the flake";
           }
       );
@@ -105,7 +113,7 @@
 
       formatter = eachSystem (system: formatting.${system}.config.build.wrapper);
 
-      devShells = eachPkgs (pkgs: {
+      devShells = withMac [ "cluster" "default" ] (pkgs: {
         default = pkgs.callPackage ./packages/shell.nix { };
         cluster = pkgs.callPackage ./packages/cluster-shell.nix { };
       });

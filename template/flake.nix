@@ -43,8 +43,11 @@
         nodes = hatrack.lib.nodeManifests pkgs self.nixosConfigurations;
       }) (lib.getAttrs systems hatrack.inputs.nixpkgs.legacyPackages);
 
-      # `nix run .#init`, `.#install`, `.#netboot`, `.#update`, `.#power`, `.#backup` and `.#restore`.
+      # `nix run .#init`, `.#install`, `.#netboot`, `.#update`, `.#power`, `.#backup`, `.#restore` and `.#sandbox`.
       inherit (hatrack) apps;
+
+      # For Home Manager on the computers of your people, with the same version of hatrack.
+      inherit (hatrack) homeModules;
 
       # `nix develop`: hatrack, kubectl, sops and nixos-rebuild.
       devShells = lib.mapAttrs (_: shells: { default = shells.cluster; }) hatrack.devShells;

@@ -16,7 +16,7 @@ let
           pkgs = nixpkgs.legacyPackages.x86_64-linux;
         };
       };
-      all = lib.optionAttrSetToDocList evaluated.options.hatrack;
+      all = lib.optionAttrSetToDocList (evaluated.options.hatrack or evaluated.options.programs);
       hidden = lib.filter (option: option.internal || !option.visible) all;
     in
     lib.filter (option: !lib.any (parent: lib.lists.hasPrefix parent.loc option.loc) hidden) all;
@@ -77,7 +77,7 @@ let
     "| ${lib.concatMapStringsSep " | " (lib.replaceString "|" "\\|") cells} |";
 
   section = name: options: ''
-    ## hatrack.${name}
+    ## ${name}
 
     | option and type | default | description |
     |---|---|---|
@@ -92,6 +92,7 @@ let
       pi-image
     ]
   );
+  homeOptions = optionsOf [ self.homeModules.default ];
   groups = lib.groupBy (option: lib.elemAt option.loc 1) options;
 
   # The checks and the escaping, on options that are made to need them.
@@ -123,7 +124,7 @@ let
   escaped = ''| `hatrack.awkward`<br>string matching `a\|\n` | required | Sets &lt;name> or `x.<name>`.<br>Example: `"<b>"` |'';
 
   mistakes =
-    lib.concatMap mistakesOf options
+    lib.concatMap mistakesOf (options ++ homeOptions)
     ++ lib.optional (
       toString refused != "hatrack.ofHost hatrack.silent hatrack.stored hatrack.terse"
     ) "of the samples, these are refused: ${toString refused}"
@@ -136,11 +137,12 @@ lib.throwIf (mistakes != [ ]) "the options have mistakes:\n${lib.concatLines mis
 
   # NixOS options
 
-  The options of `nixosModules`. The [class](../classes) of a host and its disk layout enable the modules that they need, and so override some defaults. An option is *required* only if its module is enabled. [configuration.md](configuration.md) has the keys of each `settings`.
+  The options of `nixosModules`, and at the end those of [Home Manager](#home-manager). The [class](../classes) of a host and its disk layout enable the modules that they need, and so override some defaults. An option is *required* only if its module is enabled. [configuration.md](configuration.md) has the keys of each `settings`.
 
   ${lib.concatMapStringsSep " · " (name: "[${name}](#hatrack${lib.toLower name})") (
     lib.attrNames groups
   )}
 
-  ${lib.removeSuffix "\n" (lib.concatStringsSep "\n" (lib.mapAttrsToList section groups))}
+  ${lib.concatStringsSep "\n" (lib.mapAttrsToList (name: section "hatrack.${name}") groups)}
+  ${lib.removeSuffix "\n" (section "Home Manager" homeOptions)}
 ''

@@ -40,6 +40,7 @@ in
 lib.sort lib.lessThan (
   options
   ++ map (name: "nixosModules.${name}") (lib.attrNames self.nixosModules)
+  ++ map (name: "homeModules.${name}") (lib.attrNames self.homeModules)
   ++ map (name: "lib.disks.${name}") (lib.attrNames self.lib.disks)
   ++ lib.concatLists (lib.mapAttrsToList ofFunction self.lib)
   ++ lib.concatMap ofSystem [

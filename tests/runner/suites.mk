@@ -89,7 +89,7 @@ aarch64: setup setup-aarch64
 	$(STEP) tests/aarch64/macos
 
 nix: setup-nix
-	$(STEP) tests/nix/run hosts outputs tests repositories examples
+	$(STEP) tests/nix/run hosts home outputs tests repositories examples
 
 boot: setup setup-boot
 	$(STEP) tests/nix/boot/run
