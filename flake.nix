@@ -31,7 +31,8 @@
       );
       eachPkgs = f: eachSystem (system: f pkgsFor.${system});
       # A Mac is no host. It has only the named attributes.
-      withMac = names: f: eachPkgs f // { aarch64-darwin = lib.getAttrs names (f pkgsFor.aarch64-darwin); };
+      withMac =
+        names: f: eachPkgs f // { aarch64-darwin = lib.getAttrs names (f pkgsFor.aarch64-darwin); };
       formatting = eachPkgs (pkgs: inputs.treefmt-nix.lib.evalModule pkgs ./treefmt.nix);
       installer = import ./packages/installer.nix (
         lib.nixosSystem {

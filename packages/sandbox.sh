@@ -114,7 +114,7 @@ simulate_agents() {
     | .status.worn = [.status.hats[]?
         | {binding, state: (if .phase | IN("Warmup", "Active", "Probation") then "Running" else "Stopped" end)} as $report
         | first($worn[] | select({binding, state} == $report)) // $report + {since: $now}]
-    | (.status.devices[]?.health | select(.reason == "AdbNotAsked")) = {state: "Ready", reason: "Simulated"}
+    | (.status.devices[]?.health | select(.reason == "AdbNotAsked")) = {state: "Ready", reason: "AdbDevice"}
     | select(. != $before)' <<<"$nodes") || return
   [ -z "$changed" ] || kubectl replace --subresource status --validate=false --filename - <<<"$changed" >/dev/null || return
   jq --arg now "$now" '.items[] | {

@@ -75,7 +75,8 @@ let
       ];
     in
     lib.any (it: it.failed && lib.hasInfix words it.message) evaluated.config.assertions;
-  isInvalid = settings: !(builtins.tryEval (partsOf (home linux [ (using settings) ]).config)).success;
+  isInvalid =
+    settings: !(builtins.tryEval (partsOf (home linux [ (using settings) ]).config)).success;
 
   checks = {
     "the module is off by default" = partsOf homes.off == "";
@@ -84,8 +85,9 @@ let
     "a lender has its service" =
       partsOf homes.lender
       == "${ofSender} ${units}/default.target.wants/hatrack-lend.service ${units}/hatrack-lend.service";
-    "the service starts the program" =
-      lib.elem "ExecStart=${lib.getExe lending.package} serve" (lib.splitString "\n" lending.lender.unit);
+    "the service starts the program" = lib.elem "ExecStart=${lib.getExe lending.package} serve" (
+      lib.splitString "\n" lending.lender.unit
+    );
     "lend.toml has the server and the settings" =
       lending.settings == {
         server = "nats://control-1.tailnet.internal:4223";
