@@ -78,15 +78,24 @@ apply_manifests() {
   if [ -e "$folder/installed" ]; then apply policies rbac; else apply core && touch "$folder/installed"; fi
 }
 
+replace_status() { kubectl replace --subresource status --validate=false --filename - >/dev/null; }
+
 register_machines() {
   local machine name class fixture
   for machine in "${machines[@]}"; do
     IFS=: read -r name class fixture <<<"$machine"
+    [ -z "$(kubectl get clusternode "$name" --ignore-not-found --output 'jsonpath={.status.devices}')" ] || continue
     rm -rf "$folder/machine"
     python3 "$FIXTURES/record" --expand "$FIXTURES/$fixture.tree" "$folder/machine" &&
       hatrack register --root "$folder/machine" --name "$name" --class "$class" >/dev/null || return
   done
   rm -rf "$folder/machine"
+  # A real machine has these facts from NVML and from its adb server.
+  kubectl get clusternode gpu-1 --output json | jq '.status.devices[].capacity.memory.value = "80Gi"' | replace_status || return
+  kubectl get clusternode phones-1 --output json | jq '.status |= (
+    (.devices[] | select(.class == "phone")).health = {state: "Ready", reason: "AdbDevice"}
+    | .summary.phones |= (split("/")[1] | "\(.)/\(.)")
+    | (.conditions[] | select(.type == "DevicesHealthy")) += {status: "True", reason: "AllReady", message: ""})' | replace_status
 }
 
 start_operator() {
@@ -114,14 +123,13 @@ simulate_agents() {
     | .status.worn = [.status.hats[]?
         | {binding, state: (if .phase | IN("Warmup", "Active", "Probation") then "Running" else "Stopped" end)} as $report
         | first($worn[] | select({binding, state} == $report)) // $report + {since: $now}]
-    | (.status.devices[]?.health | select(.reason == "AdbNotAsked")) = {state: "Ready", reason: "AdbDevice"}
     | select(. != $before)' <<<"$nodes") || return
-  [ -z "$changed" ] || kubectl replace --subresource status --validate=false --filename - <<<"$changed" >/dev/null || return
+  [ -z "$changed" ] || replace_status <<<"$changed" || return
   jq --arg now "$now" '.items[] | {
     apiVersion: "coordination.k8s.io/v1",
     kind: "Lease",
     metadata: {name: .metadata.name, namespace: "society-system"},
-    spec: {holderIdentity: (.spec.hardwareId // .metadata.name), leaseDurationSeconds: 40, renewTime: $now}
+    spec: {holderIdentity: (.spec.hardwareID // .metadata.name), leaseDurationSeconds: 40, renewTime: $now}
   }' <<<"$nodes" | kubectl apply --server-side --force-conflicts --validate=false --filename - >/dev/null
 }
 
