@@ -32,10 +32,10 @@ let
       )
     );
 
-  # `hatrack.a.b` at the start of a piece of code. With a slash, it names a format of JSON.
+  # `hatrack.a.b` at the start of a piece of code. With a slash, it names a format of JSON, and hatrack.toml is a file.
   namedIn =
     page:
-    lib.filter (name: !lib.hasInfix "/" name) (
+    lib.filter (name: !lib.hasInfix "/" name && name != "toml") (
       lib.concatLists (
         lib.filter lib.isList (
           builtins.split "`hatrack\\.([-a-zA-Z0-9./]*[a-zA-Z0-9])" (builtins.readFile page)
