@@ -41,8 +41,8 @@ let
   # A host that lacks one of these fails an assertion, which only its build reports.
   isComplete = it: it.address != null && it.interface != null && it.prefixLength != null;
 
-  # NixOS and hatrack write these units of networkd from the options above.
-  isGenerated = unit: builtins.match "(40|99)-.*|10-static-address" unit != null;
+  # NixOS and hatrack write these units of networkd from the options above. That of Tailscale only leaves its interface alone.
+  isGenerated = unit: builtins.match "(40|99)-.*|10-static-address|50-tailscale" unit != null;
   usesDhcp = lib.mapAttrs (
     _: it: if it.useDHCP != null then it.useDHCP else networking.useDHCP && it.ipv4.addresses == [ ]
   ) networking.interfaces;

@@ -36,7 +36,10 @@ let
         hatrack.cilium.enable = true;
         hatrack.lending = queue;
       };
-      gate = host "phone-orchestrator" "10.0.0.2" { services.openssh.ports = [ 2222 ]; };
+      gate = host "phone-orchestrator" "10.0.0.2" {
+        networking.useNetworkd = true;
+        services.openssh.ports = [ 2222 ];
+      };
       outside = host "worker" "10.0.0.3" {
         hatrack.cilium.enable = true;
         hatrack.lending.enable = true;
@@ -51,6 +54,7 @@ let
   partsOf = config: {
     inherit (config.networking.firewall) allowedTCPPorts allowedUDPPorts;
     byInterface = lib.mapAttrs (_: open: open.allowedTCPPorts) config.networking.firewall.interfaces;
+    installChecksNetwork = (import ../../lib/network-facts.nix { inherit config lib; }).known;
     names = config.networking.hosts."10.0.0.2" or [ ];
     services = lib.filter (name: config.systemd.services ? ${name}) [
       "hatrack-lend-queue"

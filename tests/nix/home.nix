@@ -34,7 +34,7 @@ let
   sender = import (builtins.toFile "home.nix" "{ config, ... }: { ${example} }");
   lender = using {
     lending.lender.enable = true;
-    lending.settings.watchdog = "1s";
+    lending.settings.lender.watchdog = "1s";
   };
 
   homes = lib.mapAttrs (_: evaluated: evaluated.config) {
@@ -91,14 +91,14 @@ let
     "lend.toml has the server and the settings" =
       lending.settings == {
         server = "nats://control-1.tailnet.internal:4223";
-        watchdog = "1s";
+        lender.watchdog = "1s";
       };
     "a lender on a Mac is refused" = refused mac lender "needs Linux";
     "a lender without a server is refused" = refused linux (using {
       lending.lender.enable = true;
     }) "server is not set";
     "settings without a server are refused" = refused linux (using {
-      lending.settings.watchdog = "1s";
+      lending.settings.lender.watchdog = "1s";
     }) "server is not set";
     "two kubeconfigs are refused" = refused linux (using { kubeconfig = "/a:/b"; }) "has a colon";
     "a kubeconfig in the store is refused" = isInvalid { kubeconfig = ./home.nix; };
