@@ -1,14 +1,18 @@
 //! The current time, and a timer for the wall clock.
 
-#[cfg_attr(target_os = "linux", path = "clock/timerfd.rs")]
-#[cfg_attr(not(target_os = "linux"), path = "clock/polling.rs")]
-mod alarm;
+#[cfg(not(target_os = "linux"))]
+mod polling;
+#[cfg(target_os = "linux")]
+mod timerfd;
 
 use hatrack_hats::Moment;
 use hatrack_service::clock::since_boot;
 use jiff::Timestamp;
 
-pub use self::alarm::Alarm;
+#[cfg(not(target_os = "linux"))]
+pub use self::polling::Alarm;
+#[cfg(target_os = "linux")]
+pub use self::timerfd::Alarm;
 
 /// The current time on both clocks.
 pub fn now() -> Moment {
