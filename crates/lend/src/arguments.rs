@@ -34,8 +34,8 @@ pub enum Command {
 /// Run a command on an idle computer.
 ///
 /// The owner of that computer can read the job and falsify its output, so send nothing confidential. The job has no network and no input, and
-/// starts again elsewhere if the owner comes back. Exit status: that of the command; 1 if no lender has finished it; 130 after Ctrl-C; 137 at a
-/// limit.
+/// starts again elsewhere if the owner comes back. Exit status: that of the command; 1 if no lender has finished it; 2 after an error; 130 after
+/// Ctrl-C; 137 at a limit.
 #[derive(Debug, Args)]
 pub struct Run {
     /// A public image with its digest, such as `docker.io/library/python@sha256:…`

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use hatrack_service::Period;
+use hatrack_service::config::FileError;
 use hatrack_service::error::WithHint;
 use serde::{Deserialize, Serialize};
 
@@ -19,8 +20,12 @@ impl Home {
 
     pub fn config(&self) -> Result<Config> {
         let file = self.0.join(".config/hatrack/lend.toml");
-        let read = hatrack_service::config::read::<Config>(Some(&file), "").map_err(anyhow::Error::from);
-        let config = read.hint("the file needs at least the line server = \"nats://HOST:4223\"")?;
+        let config: Config = match hatrack_service::config::read(Some(&file), "") {
+            Err(error @ FileError::Read { .. }) => {
+                return Err(error.into()).hint("the file needs at least the line server = \"nats://HOST:4223\"");
+            }
+            read => read?,
+        };
         config.check().with_context(|| format!("`{}` is invalid", file.display()))?;
         Ok(config)
     }

@@ -155,7 +155,7 @@ impl Lender<'_> {
     async fn take_jobs(&self, client: &Client, backoff: &mut ExponentialBackoff) -> Result<Option<anyhow::Error>> {
         loop {
             let next = async {
-                self.status.idle("the computer is free, and no job waits");
+                self.status.idle("the computer is free, and asks the queue for one");
                 calls::next_job(client).await
             };
             let (sender, job) = match self.while_free(next).await {

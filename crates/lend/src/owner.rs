@@ -44,7 +44,7 @@ pub async fn on(home: &Home) -> Result<String> {
     }
     // The second line of the map has the subordinate ids.
     let has_ids = podman::unshare(Path::new("/"), &["grep", "-q", "^ *1 ", "/proc/self/uid_map"]).await;
-    has_ids.hint(
+    has_ids.context("rootless podman does not work, or has no subordinate ids").hint(
         "install podman, newuidmap and a user's D-Bus, and give your user ranges in /etc/subuid and /etc/subgid",
     )?;
     if property("UnitFileState").await? != "enabled" {
@@ -78,17 +78,18 @@ pub async fn off(home: &Home) -> Result<String> {
 
 pub async fn status(home: &Home) -> Result<String> {
     let consent = home.consent()?;
-    if !consent.try_exists().with_context(|| format!("failed to look for {}", consent.display()))? {
-        return Ok("lending: off; `hatrack-lend on` turns it on".to_owned());
-    }
-    let jobs = match property("ActiveState").await?.as_str() {
-        "active" => status::read()?,
-        "inactive" => "no job:  the service is stopped; `hatrack-lend on` starts it".to_owned(),
-        _ => format!("no job:  the service has failed; {JOURNAL}"),
+    let lending = if consent.try_exists().with_context(|| format!("failed to look for {}", consent.display()))? {
+        match property("ActiveState").await?.as_str() {
+            "active" => format!("on\n{}", status::read()?),
+            "inactive" => "on\nno job:  the service is stopped; `hatrack-lend on` starts it".to_owned(),
+            _ => format!("on\nno job:  the service has failed; {JOURNAL}"),
+        }
+    } else {
+        "off; `hatrack-lend on` turns it on".to_owned()
     };
     let queue = async {
         let server = home.config()?.server;
         Account::read(home, Role::Lender)?.connect(&server).await.map(|_| format!("{server} knows this computer"))
     };
-    Ok(format!("lending: on\n{jobs}\nqueue:   {}", queue.await.unwrap_or_else(|error| reason(&error))))
+    Ok(format!("lending: {lending}\nqueue:   {}", queue.await.unwrap_or_else(|error| reason(&error))))
 }

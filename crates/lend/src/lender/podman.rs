@@ -58,9 +58,11 @@ pub async fn unshare(folder: &Path, words: &[&str]) -> Result<()> {
     let mut command = Command::new("systemd-run");
     command.args(["--user", "--wait", "--pipe", "--collect", "--quiet", "--same-dir", "--property=KillSignal=SIGKILL"]);
     command.args(variables(runtime.path()).map(|(name, value)| format!("--setenv={name}={}", value.display())));
-    command.args(["podman", "--storage-driver=vfs", "--root"]).arg(runtime.path().join("storage")).arg("unshare");
-    let done = child::output_of(command.args(words).current_dir(folder).env("PATH", child::path()), child::TIME).await;
-    done.map(drop).with_context(|| format!("`podman unshare {}` has failed", words.join(" ")))
+    command
+        .args(["podman", "--log-level=error", "--storage-driver=vfs", "--root"])
+        .arg(runtime.path().join("storage"))
+        .arg("unshare");
+    child::output_of(command.args(words).current_dir(folder).env("PATH", child::path()), child::TIME).await.map(drop)
 }
 
 fn configure(runtime: &Path) -> Result<()> {

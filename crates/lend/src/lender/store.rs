@@ -96,9 +96,9 @@ pub async fn delete_unless_whole(store: &Path) -> Result<()> {
 pub async fn delete(store: &Path) -> Result<()> {
     distrust(store);
     match store.parent().zip(store.file_name()) {
-        Some((folder, name)) if store.exists() => {
-            podman::unshare(folder, &["rm", "-rf", &name.to_string_lossy()]).await
-        }
+        Some((folder, name)) if store.exists() => podman::unshare(folder, &["rm", "-rf", &name.to_string_lossy()])
+            .await
+            .context("failed to delete the last image"),
         _ => Ok(()),
     }
 }

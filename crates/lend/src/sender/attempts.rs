@@ -40,6 +40,7 @@ struct Attempt {
     next: u64,
     bytes: usize,
     has_image: bool,
+    has_stdout: bool,
     began: Duration,
     heard: Duration,
 }
@@ -108,6 +109,7 @@ impl Attempts {
                 next: 0,
                 bytes: 0,
                 has_image: false,
+                has_stdout: false,
                 began: now,
                 heard: now,
             });
@@ -120,6 +122,7 @@ impl Attempts {
             return Answer::Continue;
         }
         attempt.next += 1;
+        attempt.has_stdout |= !report.stdout.is_empty();
         attempt.bytes += report.stdout.len() + report.stderr.len();
         if attempt.bytes > MAX_OUTPUT {
             self.end(End::Failed("it sends more output than a job can have".to_owned()), now);
@@ -164,11 +167,12 @@ impl Attempts {
     }
 
     fn end(&mut self, end: End, now: Duration) {
-        let Some(Attempt { lender, began, .. }) = self.current.take() else { return };
+        let Some(Attempt { lender, began, has_stdout, .. }) = self.current.take() else { return };
         let after = Period::from_secs(now.saturating_sub(began).as_secs().max(1));
         let cause = match end {
             End::Exited(code) => {
-                self.events.push(Event::Complete);
+                // A mistyped command must not empty an earlier result.
+                self.events.extend((code == 0 || has_stdout).then_some(Event::Complete));
                 return self.finish(code, format!("ended with {code} after {after} on {lender}"));
             }
             End::Limit(limit) => {
@@ -265,6 +269,15 @@ mod tests {
         attempts.end(End::Declined(String::new()), at(1));
         let answers = ["bob", "eve"].map(|lender| attempts.answer(lender, Call::Offer, at(2)));
         assert!(matches!(answers, [Answer::Stop, Answer::Job(_)]) && attempts.failures == 0);
+    }
+
+    #[test]
+    fn a_failure_without_stdout_is_no_result() {
+        for code in [0, 127] {
+            let mut attempts = taken();
+            attempts.end(End::Exited(code), at(1));
+            assert_eq!(attempts.events.contains(&Event::Complete), code == 0);
+        }
     }
 
     #[test]
