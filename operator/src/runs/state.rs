@@ -35,13 +35,16 @@ pub fn end_of_command(pod: &Pod) -> Option<&ContainerStateTerminated> {
     state(pod, container::COMMAND)?.terminated.as_ref()
 }
 
+fn is_runner(pod: &Pod) -> bool {
+    pod.metadata.namespace.as_deref() == Some(build::NAMESPACE)
+}
+
 /// With cgroup v2 the kernel kills the whole container, and systemd can remove its cgroup before containerd has read why. A runner exits with 1
 /// after any failed step, and obeys SIGTERM, so its SIGKILL counts too.
 pub fn lacked_memory(pod: &Pod) -> bool {
-    let is_runner = pod.metadata.namespace.as_deref() == Some(build::NAMESPACE);
     end_of_command(pod).is_some_and(|end| match end.reason.as_deref() {
         Some(OUT_OF_MEMORY) => end.exit_code != 0,
-        Some("Error") => is_runner && end.exit_code == KILLED,
+        Some("Error") => is_runner(pod) && end.exit_code == KILLED,
         _ => false,
     })
 }
@@ -131,7 +134,13 @@ pub fn waits(pod: &Pod) -> Option<String> {
     let mut conditions = pod.status.iter().flat_map(|status| &status.conditions).flatten();
     if let Some(found) = conditions.find(|found| found.type_ == "PodScheduled" && found.status == "False") {
         // The rest is about preemption, which no run uses.
-        return Some(found.message.as_deref()?.split(". ").next()?.to_owned());
+        let why = found.message.as_deref()?.split(". ").next()?;
+        let other = "have another platform (with `--platform linux/amd64,linux/arm64`, any node builds both)";
+        return Some(if is_runner(pod) {
+            why.replace("didn't match Pod's node affinity/selector", other)
+        } else {
+            why.to_owned()
+        });
     }
     if state(pod, container::FILES).is_some_and(|state| state.running.is_some()) {
         return None;

@@ -192,11 +192,12 @@ impl<'a> Job<'a> {
 
     /// Shows output of the command, or that of a build on stderr. It is dropped after the reader has closed the pipe.
     pub async fn relay(&self, output: &[u8]) -> Result<(), OutputError> {
-        let relayed = match self.kind {
-            Kind::Command => output::relay(tokio::io::stdout(), output).await,
-            Kind::Build => output::relay(tokio::io::stderr(), output).await,
-        };
-        match relayed {
+        if self.kind == Kind::Build {
+            // Its result is the image, so it goes on without a reader.
+            _ = output::relay(tokio::io::stderr(), output).await;
+            return Ok(());
+        }
+        match output::relay(tokio::io::stdout(), output).await {
             Err(error) if error.is_closed_pipe() => self.closed.notify_one(),
             relayed => relayed?,
         }

@@ -47,6 +47,7 @@ impl Shared for Lab {
         let steps = "FROM scratch\nCOPY busybox /bin/\nRUN [\"/bin/busybox\", \"--install\", \"-s\", \"/bin\"]\n";
         fs::write(lab.file("project/Dockerfile"), steps).unwrap();
         lab.expect("ada", "hatrack build -t busybox", 0, &[]);
+        lab.is_clean().await;
         lab
     }
 

@@ -17,6 +17,8 @@ fn main() -> ExitCode {
         usage::image_is_built_cached_and_run,
         usage::context_arguments_and_stage_reach_the_image,
         usage::mistakes_are_refused_before_anything_starts,
+        usage::platform_without_a_node_is_named,
+        usage::closed_output_does_not_fail_the_build,
         usage::failed_step_shows_its_output_and_is_not_repeated,
         usage::example_account_builds_with_the_controller_in_its_pod,
         sizes::size_comes_from_the_first_source_that_answers,

@@ -3,6 +3,7 @@
 use std::fs;
 
 use hatrack_api::build::REGISTRY;
+use hatrack_testbed::Program;
 use serde_json::json;
 
 use crate::lab::Lab;
@@ -103,4 +104,18 @@ pub async fn example_account_builds_with_the_controller_in_its_pod(lab: &mut Lab
     )
     .await;
     lab.start_builds();
+}
+
+pub async fn platform_without_a_node_is_named(lab: &mut Lab) {
+    lab.project("");
+    let other = if cfg!(target_arch = "aarch64") { "amd64" } else { "arm64" };
+    let build = Program::start(&mut lab.shell("ada", &format!("exec hatrack build -t a --platform linux/{other}")));
+    build.says("1 node(s) have another platform (with `--platform").await;
+    build.stop().await;
+}
+
+pub async fn closed_output_does_not_fail_the_build(lab: &mut Lab) {
+    lab.project("RUN sleep 5");
+    lab.expect("ada", "hatrack build -t unread 2>&1 | head -1", 0, &[]);
+    assert_eq!(lab.status("", "GET", "images/builder/unread", "manifests/latest"), "200");
 }
