@@ -31,6 +31,7 @@ pub(crate) async fn measure(table: &mut Table) -> Result<()> {
     daemon.says("running server").await;
     let peer = || {
         let mut peer = lab.cluster.command(tools.join("buildctl"));
+        peer.env("DOCKER_CONFIG", "/run/docker");
         peer.args(["build", "--frontend=dockerfile.v0", "--output=type=image,name=hello"]);
         peer.args(["context", "dockerfile"].map(|name| format!("--local={name}={}", lab.file("project").display())));
         peer
