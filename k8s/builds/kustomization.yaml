@@ -6,8 +6,9 @@ sortOptions:
   order: fifo
 resources:
   - namespace.yaml
+  - configmaps.yaml
   - fence.yaml
   - rbac.yaml
-  - deployment.yaml
   - registry.yaml
+  - deployment.yaml
   - golden.yaml

@@ -223,3 +223,70 @@ subjects:
   - apiGroup: rbac.authorization.k8s.io
     kind: Group
     name: system:authenticated
+---
+# The weekly build of the runner's image.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: golden
+  namespace: society-registry
+  annotations:
+    argocd.argoproj.io/sync-wave: "3"
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: hatrack:golden
+  annotations:
+    argocd.argoproj.io/sync-wave: "3"
+rules:
+  - apiGroups: [society.zeta.io]
+    resources: [clusternodes, hatbindings, hatpolicies, hats, hatswaps]
+    verbs: [get, list, watch]
+  - apiGroups: [society.zeta.io]
+    resources: [hats]
+    resourceNames: [golden]
+    verbs: [wear]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: hatrack:golden
+  annotations:
+    argocd.argoproj.io/sync-wave: "3"
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: hatrack:golden
+subjects:
+  - kind: ServiceAccount
+    name: golden
+    namespace: society-registry
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: hatrack:golden
+  namespace: society-registry
+  annotations:
+    argocd.argoproj.io/sync-wave: "3"
+rules:
+  - apiGroups: [society.zeta.io]
+    resources: [hatbindings]
+    verbs: [get, create, patch, delete]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: hatrack:golden
+  namespace: society-registry
+  annotations:
+    argocd.argoproj.io/sync-wave: "3"
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: hatrack:golden
+subjects:
+  - kind: ServiceAccount
+    name: golden
+    namespace: society-registry

@@ -1,75 +1,5 @@
 # zot keeps the images. The token service beside it decides who may pull and push which of them.
 apiVersion: v1
-kind: ConfigMap
-metadata:
-  name: registry
-  namespace: society-registry
-  annotations:
-    argocd.argoproj.io/sync-wave: "3"
-data:
-  # zot's own timeouts are too short for a large layer. `gcDelay` spares the layers of a push that has not ended.
-  # The first entry of `keepTags` that matches counts, and one without rules keeps for ever. For `pulledWithin`, a push is a pull.
-  config.json: |
-    {
-      "distSpecVersion": "1.1.1",
-      "http": {
-        "address": "0.0.0.0",
-        "port": "5000",
-        "readTimeout": "2h",
-        "writeTimeout": "2h",
-        "auth": {
-          "bearer": {
-            "realm": "http://registry.society-registry.svc:5001/token",
-            "service": "registry.society-registry.svc:5000",
-            "cert": "/run/public/key.pem"
-          }
-        }
-      },
-      "storage": {
-        "rootDirectory": "/var/lib/registry",
-        "commit": true,
-        "dedupe": true,
-        "gc": true,
-        "gcDelay": "6h",
-        "gcInterval": "6h",
-        "retention": {
-          "delay": "6h",
-          "policies": [
-            {
-              "repositories": ["cache/**"],
-              "deleteUntagged": true,
-              "keepTags": [{"patterns": [".*"], "pushedWithin": "336h"}]
-            },
-            {
-              "repositories": ["**"],
-              "deleteUntagged": true,
-              "keepTags": [
-                {"patterns": ["^latest$", "^v?[0-9]+[.][0-9.]+$"]},
-                {"patterns": [".*"], "mostRecentlyPushedCount": 10, "pulledWithin": "720h"}
-              ],
-              "keepUntagged": {"pulledWithin": "720h"}
-            }
-          ]
-        }
-      },
-      "log": {"level": "warn"}
-    }
----
-apiVersion: v1
-kind: PersistentVolumeClaim
-metadata:
-  name: registry
-  namespace: society-registry
-  annotations:
-    # With its pod, because some storage classes bind a claim only then.
-    argocd.argoproj.io/sync-wave: "4"
-spec:
-  accessModes: [ReadWriteOnce]
-  resources:
-    requests:
-      storage: 50Gi
----
-apiVersion: v1
 kind: Service
 metadata:
   name: registry
@@ -84,6 +14,20 @@ spec:
   ports:
     - {name: registry, port: 5000}
     - {name: tokens, port: 5001}
+---
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: registry
+  namespace: society-registry
+  annotations:
+    # With its pod, because some storage classes bind a claim only then.
+    argocd.argoproj.io/sync-wave: "4"
+spec:
+  accessModes: [ReadWriteOnce]
+  resources:
+    requests:
+      storage: 50Gi
 ---
 apiVersion: apps/v1
 kind: Deployment

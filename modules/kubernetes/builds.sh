@@ -61,7 +61,7 @@ apply_registry() {
   apply_claim
   apply_service
   # With S3, zot would need a database of its own to find duplicates.
-  config=$(pick registry.yaml '.kind == "ConfigMap"' | jq --argjson driver "${S3:-null}" '
+  config=$(pick configmaps.yaml '.metadata.name == "registry"' | jq --argjson driver "${S3:-null}" '
     if $driver then .data["config.json"] |= (fromjson | .storage += {dedupe: false, storageDriver: $driver} | tojson) else . end')
   apply - <<<"$config"
   # zot reads both only at its start. A digest of the keys would help to guess them.
@@ -100,5 +100,6 @@ build_runner() {
 leave_foreign "$namespace" registry
 apply_registry
 give_hats
+pick configmaps.yaml '.metadata.name == "golden"' | apply -
 pick golden.yaml '.kind != "Hat"' | apply -
 build_runner

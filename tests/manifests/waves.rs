@@ -21,42 +21,25 @@ fn wave(object: &DynamicObject) -> i32 {
 fn expected(kind: &str) -> i32 {
     match kind {
         "Namespace" | "CustomResourceDefinition" => 0,
-        "HatPolicy" | "NetworkPolicy" => 1,
+        "ConfigMap" | "HatPolicy" | "NetworkPolicy" => 1,
         "ValidatingAdmissionPolicy" | "ValidatingAdmissionPolicyBinding" => 2,
-        "ServiceAccount" | "ClusterRole" | "ClusterRoleBinding" | "Role" | "RoleBinding" => 3,
-        "Deployment" => 4,
+        "Service" | "ServiceAccount" | "ClusterRole" | "ClusterRoleBinding" | "Role" | "RoleBinding" => 3,
+        "Deployment" | "PersistentVolumeClaim" => 4,
         // Their health waits for machines and people, and the last wave is the one that Argo CD does not wait for.
-        "ClusterNode" | "Hat" | "HatBinding" => 5,
+        "ClusterNode" | "CronJob" | "Hat" | "HatBinding" => 5,
         other => panic!("in which wave is a {other} applied?"),
     }
 }
 
 #[tokio::test]
 async fn each_kind_has_its_wave_and_kubectl_goes_in_the_same_order() {
-    for folder in ["", "operator", "agents", "runs"] {
+    for folder in ["", "operator", "agents", "runs", "builds"] {
         let objects = built(&k8s(folder)).await;
         for object in &objects {
             assert_eq!(wave(object), expected(&object.types.as_ref().unwrap().kind), "{}", named(object));
         }
         assert!(objects.is_sorted_by_key(wave), "{:#?}", objects.iter().map(named).collect::<Vec<_>>());
     }
-}
-
-/// The registry and the weekly build each have one file, so kubectl follows the waves only up to the policies.
-#[tokio::test]
-async fn builds_have_their_waves_and_kubectl_applies_their_policies_first() {
-    let objects = built(&k8s("builds")).await;
-    for object in &objects {
-        let wanted = match object.types.as_ref().unwrap().kind.as_str() {
-            "ConfigMap" if object.metadata.name.as_deref() == Some("peaks") => 1,
-            "ConfigMap" | "Service" => expected("ServiceAccount"),
-            "PersistentVolumeClaim" => expected("Deployment"),
-            "CronJob" => expected("Hat"),
-            kind => expected(kind),
-        };
-        assert_eq!(wave(object), wanted, "{}", named(object));
-    }
-    assert!(objects.is_sorted_by_key(|object| wave(object).min(expected("Role"))));
 }
 
 /// As docs/argocd.md has it: hatrack's manifests, the machines of the flake, and what people write without a word of waves.
