@@ -64,6 +64,8 @@ pub enum Component {
     Runs,
     /// The component for `hatrack build`, with the registry
     Builds,
+    /// The component for lending hats to other clusters
+    Peers,
     /// A second check of the operator's decisions, for clusters with Gatekeeper
     Gatekeeper,
 }

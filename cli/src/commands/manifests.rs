@@ -44,6 +44,7 @@ fn path(component: Component) -> &'static str {
         Component::AgentsWorkloads => "agents/workloads",
         Component::Runs => "runs",
         Component::Builds => "builds",
+        Component::Peers => "peers",
         Component::Gatekeeper => "policies/gatekeeper",
     }
 }

@@ -61,6 +61,13 @@ pub const MAX_DEVICES: i64 = 64;
     .message("a container gets no phones: use tunnel instead of run, which brings them to the wearer's computer"))]
 #[x_kube(validation = Rule::new("!has(self.run) || !has(self.run.build) || !self.run.build || !has(self.requirements)")
     .message("a hat for builds has no requirements: a runner gets no devices, and goes to any node of its platform"))]
+#[x_kube(validation = Rule::new("!has(self.port) || has(self.requirements)")
+    .message("a hat with a port needs requirements: its service runs on a node"))]
+#[x_kube(validation = Rule::new("!has(self.port) || (has(self.maxWearers) && self.maxWearers == 1)")
+    .message("a hat with a port needs maxWearers: 1, because its wearers would share one service"))]
+#[x_kube(validation = Rule::new("!has(self.port) || \
+    (has(self.termSeconds) && self.termSeconds > 0 && (!has(self.succession) || self.succession.policy != 'Renew'))")
+    .message("a hat with a port needs termSeconds, and another succession than Renew: it has to come back from a peer that has vanished"))]
 #[serde(rename_all = "camelCase")]
 pub struct HatSpec {
     /// Purpose of the hat, for people.
@@ -97,6 +104,11 @@ pub struct HatSpec {
     /// Whether a wearer may use its phones from another computer, through ssh. Taking it away closes the open tunnels.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tunnel: Option<bool>,
+
+    /// TCP port of the hat's service on its node. A peer that borrows the hat reaches this port. Changing it closes the open connections.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1024, max = 65_535))]
+    pub port: Option<i64>,
 
     /// What a wearer may run with `hatrack run` or `hatrack build`. If absent, nothing. A change does not reach runs that have begun.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -19,6 +19,7 @@ pub mod hat_swap;
 pub mod health;
 pub mod memory;
 mod patterns;
+pub mod peer;
 pub mod pheromone;
 pub mod proposal;
 pub mod quantity;

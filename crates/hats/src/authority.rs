@@ -21,7 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hatrack_api::hat::{Authority, AuthorityRule};
 use hatrack_api::hat_binding::{HatBindingStatus, Phase};
-use hatrack_api::{GROUP, Hat, HatBinding, SYSTEM_NAMESPACE, build, run};
+use hatrack_api::{GROUP, Hat, HatBinding, SYSTEM_NAMESPACE, build, peer, run};
 use k8s_openapi::api::rbac::v1::PolicyRule;
 
 use self::grantee::{Ungranted, grantee};
@@ -79,8 +79,8 @@ const KNOWN_RESOURCES: [(&str, &[&str]); 6] = [
 ];
 
 /// Nothing is granted in system namespaces.
-pub(crate) fn is_system(namespace: &str) -> bool {
-    [SYSTEM_NAMESPACE, run::NAMESPACE, build::NAMESPACE, build::REGISTRY_NAMESPACE].contains(&namespace)
+pub fn is_system(namespace: &str) -> bool {
+    [SYSTEM_NAMESPACE, run::NAMESPACE, build::NAMESPACE, build::REGISTRY_NAMESPACE, peer::NAMESPACE].contains(&namespace)
         || namespace.starts_with("kube-")
 }
 
@@ -89,14 +89,18 @@ pub fn effective(hat: Option<&Hat>, binding: &HatBinding, status: &HatBindingSta
     let hat = hat.filter(|_| status.phase.is_worn())?;
     let is_full = status.phase == Phase::Active;
     let scopes = scopes(hat, binding, status);
-    let rules = hat.spec.authority.rules.iter().filter_map(|rule| project(rule, is_full)).flatten();
-    let is_everywhere = scopes.contains(&Scope::Cluster);
-    let rules = rules.filter_map(|rule| if is_everywhere { cluster_wide(rule) } else { Some(rule) });
+    let rules = rules(&hat.spec.authority, is_full, scopes.contains(&Scope::Cluster));
     let namespaces = scopes.into_iter().filter_map(|scope| match scope {
         Scope::Namespace(namespace) => Some(namespace),
         Scope::Cluster => None,
     });
-    Some(Authority { namespaces: namespaces.collect(), rules: rules.collect() })
+    Some(Authority { namespaces: namespaces.collect(), rules })
+}
+
+/// The rules as they are granted, each for one API group. `is_full`: to an Active wearer. `is_everywhere`: in the whole cluster.
+pub fn rules(authority: &Authority, is_full: bool, is_everywhere: bool) -> Vec<AuthorityRule> {
+    let rules = authority.rules.iter().filter_map(|rule| project(rule, is_full)).flatten();
+    rules.filter_map(|rule| if is_everywhere { cluster_wide(rule) } else { Some(rule) }).collect()
 }
 
 /// What the status of a binding shows: the authority that is granted, or why nobody gets it. A hat without authority needs nobody.

@@ -151,6 +151,12 @@ impl Evaluator {
         })
     }
 
+    /// Whether two expressions compile to the same syntax tree. Spaces, comments, redundant parentheses and the kind of quotes do not count.
+    pub fn is_same(&self, one: &str, other: &str) -> bool {
+        let (one, other) = (self.compiled(one), self.compiled(other));
+        matches!((&*one, &*other), (Ok(one), Ok(other)) if one.program == other.program)
+    }
+
     fn check(&self, expression: &str, declared: &[&str]) -> Result<(), ExpressionError> {
         let compiled = self.compiled(expression);
         let compiled = compiled.as_ref().as_ref().map_err(Clone::clone)?;
