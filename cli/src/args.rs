@@ -3,6 +3,7 @@
 mod agents;
 mod build;
 mod devices;
+mod export;
 mod hats;
 mod history;
 mod machines;
@@ -10,6 +11,7 @@ mod manifests;
 mod node;
 mod op;
 mod options;
+mod peers;
 mod person;
 mod program;
 mod proposals;
@@ -23,6 +25,7 @@ use clap::{Parser, Subcommand, ValueEnum};
 pub use self::agents::{Agents, Probe, Signal, Signals};
 pub use self::build::Build;
 pub use self::devices::Devices;
+pub use self::export::{Diff, Export};
 pub use self::hats::{Bindings, Cosign, Graph, Hats, IdentityOptions, Plan, Release, Schedule, Verdict, Why};
 pub use self::history::{History, HistoryFilter};
 pub use self::machines::{Discover, Nodes, Order, Phones, Register, Top, Try};
@@ -32,12 +35,13 @@ pub use self::op::{
     AskOp, Op, OpLog, OpPatch, OpReports, OpTarget, OpVerb, OrderOptions, RefuseOp, SignOp, SigningOptions,
 };
 pub use self::options::{ClusterOptions, Format, MachineOptions, NamespaceOptions, OutputOptions};
+pub use self::peers::{AddPeer, Borrow, Peer, PeerGate, PeerVerb, Peers, RemovePeer, ServePeers};
 pub use self::person::{AddPerson, KubeconfigOptions, ListPeople, ManifestFormat, Person, PersonVerb, RemovePerson};
 pub use self::program::{Completions, Init, Manual, Mcp};
 pub use self::proposals::{ApplyProposals, CreateProposal, Proposal, ProposalVerb, Proposals, ReviewProposal};
 pub use self::run::{Forward, Logs, Run, RunFiles};
 pub use self::token::{CreateToken, ListTokens, RevokeToken, Token, TokenVerb};
-pub use self::values::{SkillFilter, object_key, object_name, past_time, signal_type};
+pub use self::values::{SkillFilter, label, object_key, object_name, past_time, signal_type};
 pub use self::wear::{Adb, RequestOptions, Wear};
 
 const EXIT_CODES: &str = "\
@@ -95,6 +99,11 @@ pub enum Command {
     Plan(Plan),
     Schedule(Schedule),
     Graph(Graph),
+    Export(Export),
+    Diff(Diff),
+    Peers(Peers),
+    Peer(Peer),
+    Borrow(Borrow),
     Wear(Wear),
     Run(Run),
     Logs(Logs),

@@ -3,11 +3,14 @@
 mod adb;
 mod agents;
 mod bindings;
+mod borrow;
 mod build;
 mod completions;
 mod cosign;
 mod devices;
+mod diff;
 mod discover;
+mod export;
 mod graph;
 mod hats;
 mod history;
@@ -20,6 +23,8 @@ mod mcp;
 mod node;
 mod nodes;
 mod op;
+mod peer;
+mod peers;
 mod person;
 mod phones;
 mod plan;
@@ -67,6 +72,11 @@ pub fn run(command: Command, printer: &Printer) -> anyhow::Result<ExitCode> {
         Command::Plan(options) => block_on(plan::run(&options, printer)),
         Command::Schedule(options) => block_on(schedule::run(&options, printer)),
         Command::Graph(options) => block_on(graph::run(&options, printer)),
+        Command::Export(options) => block_on(export::run(&options, printer)),
+        Command::Diff(options) => block_on(diff::run(&options, printer)),
+        Command::Peers(options) => block_on(peers::run(&options, printer)),
+        Command::Peer(options) => block_on(peer::run(&options, printer)),
+        Command::Borrow(options) => block_on(borrow::run(&options, printer)),
         Command::Wear(options) => block_on(wear::run(&options, printer)),
         Command::Run(options) => block_on_streams(run::run(&options, printer)),
         Command::Logs(options) => block_on_streams(logs::run(&options, printer)),

@@ -10,6 +10,7 @@ mod golden {
     mod devices;
     mod errors;
     mod examples;
+    mod federation;
     mod hats;
     mod health;
     mod help;

@@ -120,6 +120,15 @@ spec:
                 minimum: 1.0
                 nullable: true
                 type: integer
+              port:
+                description: >-
+                  TCP port of the hat's service on its node. A peer that borrows the hat reaches
+                  this port. Changing it closes the open connections.
+                format: int64
+                maximum: 65535.0
+                minimum: 1024.0
+                nullable: true
+                type: integer
               requirements:
                 description: Requirements for the node. If absent, the hat needs no node.
                 nullable: true
@@ -394,6 +403,12 @@ spec:
               rule: "!has(self.run) || !has(self.requirements) || !has(self.requirements.devices) || self.requirements.devices.all(d, d.class != 'phone')"
             - message: "a hat for builds has no requirements: a runner gets no devices, and goes to any node of its platform"
               rule: "!has(self.run) || !has(self.run.build) || !self.run.build || !has(self.requirements)"
+            - message: "a hat with a port needs requirements: its service runs on a node"
+              rule: "!has(self.port) || has(self.requirements)"
+            - message: "a hat with a port needs maxWearers: 1, because its wearers would share one service"
+              rule: "!has(self.port) || (has(self.maxWearers) && self.maxWearers == 1)"
+            - message: "a hat with a port needs termSeconds, and another succession than Renew: it has to come back from a peer that has vanished"
+              rule: "!has(self.port) || (has(self.termSeconds) && self.termSeconds > 0 && (!has(self.succession) || self.succession.policy != 'Renew'))"
           status:
             description: Observed state of the hat, written by the operator.
             nullable: true

@@ -5,6 +5,6 @@ sortOptions:
   order: fifo
 resources:
   - namespace.yaml
+  - lenders.yaml
   - fence.yaml
   - rbac.yaml
-  - lenders.yaml

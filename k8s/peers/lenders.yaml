@@ -5,4 +5,4 @@ metadata:
   name: lenders
   namespace: society-peers
   annotations:
-    argocd.argoproj.io/sync-wave: "3"
+    argocd.argoproj.io/sync-wave: "1"

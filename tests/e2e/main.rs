@@ -4,6 +4,7 @@
 //! * `access`: an administrator adds and removes people.
 //! * `tutorial`: the commands of `docs/tutorial.md` do what it says.
 //! * `tunnel`: phones come to the wearer's computer, through a real sshd and adb.
+//! * `peers`: clusters lend hats to each other.
 //! * `files`: damaged and oversized files.
 //! * `monitoring`, `logs`, `history`: the owner hears of trouble, and sees what has happened.
 //! * `society`: AI agents run, remember, signal and propose.
@@ -29,6 +30,12 @@ mod monitoring {
     mod rules;
     mod servers;
     mod trouble;
+}
+mod peers {
+    mod faults;
+    mod lending;
+    mod site;
+    mod trust;
 }
 mod people;
 mod person;

@@ -121,7 +121,7 @@ fn plain(value: Value) -> Value {
 /// What the other tests install is what people install.
 #[tokio::test]
 async fn the_test_bed_applies_what_kubectl_applies() {
-    for folder in ["", "operator", "agents", "runs", "builds"] {
+    for folder in ["", "operator", "agents", "runs", "builds", "peers"] {
         let ours = hatrack_testbed::manifests(&k8s(folder)).unwrap();
         let theirs = built(&k8s(folder)).await;
         let names = |objects: &[DynamicObject]| objects.iter().map(named).collect::<Vec<_>>();

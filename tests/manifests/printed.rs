@@ -39,6 +39,7 @@ async fn components_equal_what_kustomize_makes() {
         ("agents crds operator core", &["", "operator", "agents"]),
         ("runs", &["runs"]),
         ("builds", &["builds"]),
+        ("peers", &["peers"]),
         ("agents/workloads agents/rbac agents/policies agents/crds", &["agents"]),
         ("gatekeeper", &["policies/gatekeeper"]),
     ] {

@@ -33,7 +33,7 @@ fn expected(kind: &str) -> i32 {
 
 #[tokio::test]
 async fn each_kind_has_its_wave_and_kubectl_goes_in_the_same_order() {
-    for folder in ["", "operator", "agents", "runs", "builds"] {
+    for folder in ["", "operator", "agents", "runs", "builds", "peers"] {
         let objects = built(&k8s(folder)).await;
         for object in &objects {
             assert_eq!(wave(object), expected(&object.types.as_ref().unwrap().kind), "{}", named(object));

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use clap::builder::{PossibleValuesParser, TypedValueParser};
+use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use hatrack_api::cluster_node::{Class, Expects, Profile, check_name};
 use hatrack_api::hat::{Level, MAX_DEVICES};
 use hatrack_api::hat_binding::{DeviceCount, ServiceAccountRef};
@@ -34,10 +34,13 @@ pub fn class() -> impl TypedValueParser<Value = Class> {
     one_of(Class::ALL, Class::as_str)
 }
 
-/// A profile of nodes.
+/// A profile of sites. Its first word is enough.
 pub fn profile() -> impl TypedValueParser<Value = Profile> {
     use Profile::{CloudHub, Community, Edge, HomeBusiness, Leaf};
-    one_of([CloudHub, Community, HomeBusiness, Edge, Leaf], Profile::as_str)
+    let all = [CloudHub, Community, HomeBusiness, Edge, Leaf];
+    let names = all.map(Profile::as_str).map(|name| PossibleValue::new(name).aliases(name.split('-').next()));
+    let find = move |text: String| all.into_iter().find(|profile| profile.as_str().starts_with(&text));
+    PossibleValuesParser::new(names).try_map(move |text| find(text).ok_or("unknown name"))
 }
 
 /// One of the values, by its name in manifests. Shells complete these names.
@@ -116,6 +119,13 @@ pub fn object_name(text: &str) -> Result<String, String> {
         return Ok(text.to_owned());
     }
     Err("must consist of lower-case letters, digits, `-` and `.`, and begin and end with a letter or digit".to_owned())
+}
+
+/// The name of a hat or a peer: a DNS label.
+pub fn label(text: &str) -> Result<String, String> {
+    object_name(text).ok().filter(|name| name.len() <= 63 && !name.contains('.')).ok_or_else(|| {
+        "must have at most 63 lower-case letters, digits and `-`, and begin and end with a letter or digit".to_owned()
+    })
 }
 
 /// `NAMESPACE/NAME`, or a name alone.

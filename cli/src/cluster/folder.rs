@@ -8,6 +8,7 @@ mod reading;
 pub mod schedule;
 mod writing;
 
+use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs;
 use std::io;
@@ -94,6 +95,13 @@ impl Folder {
             }
         }
         Ok(objects)
+    }
+
+    /// The objects of a cluster-scoped kind by name, also those that cannot be read.
+    pub fn list_each<K: Kind>(&self) -> Result<BTreeMap<String, Result<K, Error>>, Error> {
+        self.exists()?;
+        let each = |path: &PathBuf| Some((path.file_stem()?.to_string_lossy().into_owned(), read(path).transpose()?));
+        Ok(manifests(&self.folder_of::<K>())?.iter().filter_map(each).collect())
     }
 
     pub fn get<K: Kind>(&self, namespace: Option<&str>, name: &str) -> Result<Option<K>, Error> {

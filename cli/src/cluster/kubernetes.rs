@@ -7,6 +7,7 @@ mod certificates;
 mod heartbeat;
 mod node_change;
 mod pages;
+mod peers;
 mod people;
 pub mod quotas;
 mod runs;
@@ -20,17 +21,17 @@ use std::io;
 use std::time::Duration;
 
 use hatrack_api::hat_binding::FINALIZER;
-use hatrack_api::{ClusterNode, HatBinding, HatSwap, SYSTEM_NAMESPACE};
+use hatrack_api::{ClusterNode, Hat, HatBinding, HatSwap, SYSTEM_NAMESPACE};
 use hatrack_client::{Decoded, Flaw, connect_as_configured};
 use k8s_openapi::api::authentication::v1::SelfSubjectReview;
 use k8s_openapi::api::authorization::v1::{ResourceAttributes, SelfSubjectAccessReview, SelfSubjectAccessReviewSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams, Preconditions};
+use kube::api::{ApiResource, DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams, Preconditions};
 use kube::config::KubeconfigError;
 use kube::runtime::watcher;
 use kube::{Api, Client, Config, ResourceExt};
 use serde::de::DeserializeOwned;
-use serde_json::json;
+use serde_json::{Value, json};
 
 pub use self::account::{AccountToken, authority_data};
 use self::unreadable::Flaws;
@@ -394,6 +395,13 @@ impl Kubernetes {
     /// All objects of a kind, sorted by name.
     pub async fn list<K: Kind>(&self) -> Result<Vec<K>, Error> {
         self.keep(self.list_of(&self.api::<K>()).await)
+    }
+
+    /// The hats by name as they are stored, with the fields that this version does not know.
+    pub async fn stored_hats(&self) -> Result<Vec<(String, Value)>, Error> {
+        let hats = Api::<DynamicObject>::all_with(self.client.clone(), &ApiResource::erase::<Hat>(&()));
+        let hats = hats.list(&ListParams::default()).await.map_err(failed(Hat::LIST))?;
+        Ok(hats.into_iter().map(|hat| (hat.name_any(), hat.data)).collect())
     }
 
     /// The bindings in a namespace, or in all namespaces, sorted by namespace and name.

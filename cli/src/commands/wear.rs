@@ -4,7 +4,7 @@ mod authority;
 mod credentials;
 pub mod heartbeat;
 pub mod node;
-mod private_folder;
+pub mod private_folder;
 pub mod process;
 pub mod release;
 pub mod request;

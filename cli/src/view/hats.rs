@@ -317,6 +317,15 @@ fn needs(requirements: Option<&Requirements>) -> Vec<String> {
     node.chain(requirements.devices.iter().map(device)).collect()
 }
 
+/// The numbers of devices by class: `2 gpu, 1 phone`. `None` if there are none.
+pub fn devices(requirements: &Requirements) -> Option<String> {
+    let mut counts: BTreeMap<&str, i64> = BTreeMap::new();
+    for request in &requirements.devices {
+        *counts.entry(request.class.as_str()).or_default() += request.count.unwrap_or(1);
+    }
+    counts.iter().map(|(class, count)| format!("{count} {class}")).reduce(|all, next| format!("{all}, {next}"))
+}
+
 /// A duration in the largest exact unit.
 pub fn seconds(seconds: i64) -> String {
     let units: BTreeMap<i64, char> = [(86_400, 'd'), (3600, 'h'), (60, 'm')].into();

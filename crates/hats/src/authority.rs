@@ -80,7 +80,8 @@ const KNOWN_RESOURCES: [(&str, &[&str]); 6] = [
 
 /// Nothing is granted in system namespaces.
 pub fn is_system(namespace: &str) -> bool {
-    [SYSTEM_NAMESPACE, run::NAMESPACE, build::NAMESPACE, build::REGISTRY_NAMESPACE, peer::NAMESPACE].contains(&namespace)
+    [SYSTEM_NAMESPACE, run::NAMESPACE, build::NAMESPACE, build::REGISTRY_NAMESPACE, peer::NAMESPACE]
+        .contains(&namespace)
         || namespace.starts_with("kube-")
 }
 

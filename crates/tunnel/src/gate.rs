@@ -12,6 +12,7 @@ use tokio::time::{sleep, timeout};
 
 use self::phones::{Phone, Phones};
 use crate::access::Access;
+use crate::relay::splice;
 use crate::request::{Request, Selector, Service};
 use crate::wire::{self, OKAY, Refusal};
 
@@ -150,7 +151,7 @@ impl<R: AsyncRead + Unpin, W: AsyncWrite + Unpin> Session<'_, R, W> {
         // Until it has answered, the server would take further bytes as a part of the request.
         timeout(TIMEOUT, wire::ask(&mut phone, request)).await.map_err(|_| barred("the phone does not answer"))??;
         self.output.write_all(OKAY).await?;
-        wire::splice((&mut self.input, &mut self.output), phone.into_split()).await;
+        splice((&mut self.input, &mut self.output), phone.into_split()).await;
         Ok(())
     }
 

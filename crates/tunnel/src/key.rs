@@ -29,6 +29,19 @@ pub fn public(text: &str) -> Option<String> {
     is_base64.then(|| format!("{TYPE} {key}"))
 }
 
+/// Writes a new key without a passphrase and its `.pub` file, and returns the public key.
+pub async fn create(file: &Path) -> anyhow::Result<String> {
+    let mut keygen = Command::new("ssh-keygen");
+    keygen.args(["-q", "-t", "ed25519", "-N", "", "-f"]).arg(file).stdin(Stdio::null());
+    let made = timeout(KEYGEN_TIMEOUT, keygen.kill_on_drop(true).output()).await.context("ssh-keygen hangs")?;
+    let made = made.map_err(|error| {
+        CommandError::failed("failed to start `ssh-keygen`").with_hint("install OpenSSH's client").caused_by(error)
+    })?;
+    let text = std::fs::read_to_string(file.with_extension("pub")).unwrap_or_default();
+    let failure = || format!("ssh-keygen made no key: {}", String::from_utf8_lossy(&made.stderr).trim());
+    public(&text).with_context(failure)
+}
+
 /// The key of one binding, in a folder that is removed with this value.
 pub struct Key {
     folder: TempDir,
@@ -38,15 +51,7 @@ pub struct Key {
 impl Key {
     /// Nobody else may be able to enter the folder.
     pub async fn generate(folder: TempDir) -> anyhow::Result<Self> {
-        let mut keygen = Command::new("ssh-keygen");
-        keygen.args(["-q", "-t", "ed25519", "-N", "", "-f", FILE]).current_dir(&folder).stdin(Stdio::null());
-        let made = timeout(KEYGEN_TIMEOUT, keygen.kill_on_drop(true).output()).await.context("ssh-keygen hangs")?;
-        let made = made.map_err(|error| {
-            CommandError::failed("failed to start `ssh-keygen`").with_hint("install OpenSSH's client").caused_by(error)
-        })?;
-        let text = std::fs::read_to_string(folder.path().join(FILE).with_extension("pub")).unwrap_or_default();
-        let failure = || format!("ssh-keygen made no key: {}", String::from_utf8_lossy(&made.stderr).trim());
-        Ok(Self { public: public(&text).with_context(failure)?, folder })
+        Ok(Self { public: create(&folder.path().join(FILE)).await?, folder })
     }
 
     pub fn public(&self) -> &str {

@@ -6,11 +6,16 @@
 //! ```
 //!
 //! Each connection of an adb client becomes a session of one ssh connection, and each session has a gate process of its own.
+//!
+//! `client`, `forced_command` and `relay` know nothing of adb. They also carry the port of a hat to a peer.
 
 pub mod access;
+pub mod client;
+pub mod forced_command;
 pub mod gate;
 pub mod key;
 pub mod proxy;
+pub mod relay;
 pub mod request;
 pub mod ssh;
 mod wire;

@@ -1,6 +1,5 @@
 //! The adb server that the wearer's tools see, on loopback. It passes everything to the gate, except `adb forward`.
 
-mod accept;
 mod forwards;
 
 use std::sync::Arc;
@@ -10,8 +9,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 
-use self::accept::accept;
 use self::forwards::Forwards;
+use crate::relay::{accept, splice_and_close};
 use crate::request::{Forwarding, Request, Selector, Service};
 use crate::ssh::{Session, Ssh};
 use crate::wire::{self, OKAY, Refusal};
@@ -59,7 +58,7 @@ impl Proxy {
             }
             client.write_all(&answer).await?;
             if tells_id.is_none() {
-                wire::splice_and_close(client, session.stream.into_inner()).await;
+                splice_and_close(client, session.stream.into_inner()).await;
                 return Ok(());
             }
             selected = Some(session);

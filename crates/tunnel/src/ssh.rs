@@ -1,7 +1,5 @@
 //! Sessions at the gate of a machine, which share one ssh connection.
 
-use std::fs::{self, File};
-use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
@@ -13,44 +11,10 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
 use crate::access::NOT_WORN;
+use crate::client::{self, Client};
 use crate::key::{self, Key};
 use crate::request::STAY;
 use crate::wire::{self, Refusal};
-
-/// Files in the folder of the key. ssh runs there, so that no path is too long for a socket or has a `%`.
-const CONTROL: &str = "control";
-const KNOWN_HOSTS: &str = "known_hosts";
-const LOG: &str = "log";
-
-const HOST_ALIAS: &str = "hatrack-tunnel";
-
-/// These win over the user's `~/.ssh/config`, which may still name the way to the machine (`HostName`, `ProxyJump`).
-const OPTIONS: [&str; 21] = [
-    "AddKeysToAgent=no",
-    "BatchMode=yes",
-    "CheckHostIP=no",
-    "ClearAllForwardings=yes",
-    "ConnectTimeout=20",
-    "ControlPersist=no",
-    "ForwardAgent=no",
-    "ForwardX11=no",
-    "GlobalKnownHostsFile=/dev/null",
-    "HostKeyAlgorithms=ssh-ed25519",
-    "IdentitiesOnly=yes",
-    "LogLevel=ERROR",
-    "PermitLocalCommand=no",
-    "PreferredAuthentications=publickey",
-    "PubkeyAuthentication=yes",
-    "RemoteCommand=none",
-    "RequestTTY=no",
-    "ServerAliveCountMax=6",
-    "ServerAliveInterval=15",
-    "StrictHostKeyChecking=yes",
-    "VerifyHostKeyDNS=no",
-];
-
-/// How much of ssh's messages is shown. The cause is often in the line before the last.
-const LAST_LINES: usize = 2;
 
 const DENIED: &str = "Permission denied";
 
@@ -61,7 +25,8 @@ const LOGIN_PAUSE: Duration = Duration::from_secs(10);
 
 /// The gate of one binding.
 pub struct Ssh {
-    key: Key,
+    client: Client,
+    _key: Key,
     machine: Tunnel,
     /// As [`Access::open`](crate::access::Access::open) takes it.
     binding: String,
@@ -88,9 +53,14 @@ impl Ssh {
     /// Only the host key of `machine` is accepted.
     pub fn new(key: Key, machine: Tunnel, hat: &str, uid: &str) -> anyhow::Result<Self> {
         let host_key = key::public(&machine.host_key).context("the host key of the node is no Ed25519 key")?;
-        fs::write(key.folder().join(KNOWN_HOSTS), format!("{HOST_ALIAS} {host_key}\n"))
-            .context("failed to write the host key of the node")?;
-        Ok(Self { key, machine, binding: format!("{hat} {uid}"), connection: Mutex::new(Connection::None) })
+        let client = Client::new(key.folder(), Some(&host_key))?;
+        Ok(Self {
+            client,
+            _key: key,
+            machine,
+            binding: format!("{hat} {uid}"),
+            connection: Mutex::new(Connection::None),
+        })
     }
 
     /// Logs in now, to learn whether that works. Sessions log in by themselves.
@@ -120,40 +90,26 @@ impl Ssh {
         if let Connection::Failed { reason, .. } = &*connection {
             return Err(Refusal(format!("hatrack: {reason}")));
         }
-        self.start("ControlMaster=no", Stdio::null()).map_err(|error| Refusal(format!("hatrack: {}", reason(&error))))
+        self.start(self.client.further()).map_err(|error| Refusal(format!("hatrack: {}", reason(&error))))
     }
 
     async fn log_in(&self) -> anyhow::Result<Session> {
-        _ = fs::remove_file(self.key.folder().join(CONTROL));
-        let log = self.key.folder().join(LOG);
-        let mut first = self.start("ControlMaster=yes", File::create(&log).context("failed to log ssh")?.into())?;
+        let mut first = self.start(self.client.first()?)?;
         let refusal = match timeout(LOGIN_TIMEOUT, wire::ask(&mut first.stream, STAY)).await {
             Ok(Ok(())) => return Ok(first),
             Ok(Err(Refusal(reason))) => reason,
             Err(_) => format!("no answer within {} s", LOGIN_TIMEOUT.as_secs()),
         };
-        // Its last words may follow the end of its output.
         drop(first.stream);
-        _ = timeout(Duration::from_secs(1), first.process.wait()).await;
-        let log = fs::read_to_string(&log).unwrap_or_default();
-        let lines: Vec<&str> = log.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
-        let said = if lines.is_empty() { refusal } else { lines[lines.len().saturating_sub(LAST_LINES)..].join(" / ") };
+        let said = self.client.last_words(&mut first.process).await.unwrap_or(refusal);
         let Tunnel { address, port, .. } = &self.machine;
         let error = CommandError::failed(format!("failed to open the tunnel to {address}, port {port}"));
         Err(error.with_hint(hint(&said)).caused_by(anyhow!("{said}")).into())
     }
 
-    fn start(&self, role: &str, messages: Stdio) -> anyhow::Result<Session> {
-        let mut ssh = Command::new("ssh");
-        let own = [role, &format!("HostKeyAlias={HOST_ALIAS}"), &format!("UserKnownHostsFile={KNOWN_HOSTS}")];
-        ssh.args(OPTIONS.iter().chain(&own).flat_map(|option| ["-o", option]));
-        ssh.args(["-S", CONTROL, "-i", key::FILE, "-l", crate::USER, "-p", &self.machine.port.to_string()]);
-        ssh.args(["--", &self.machine.address, &self.binding]).current_dir(self.key.folder());
-        // In a group of its own, it outlasts Ctrl-C, after which a command may still clean its phones.
-        ssh.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(messages).process_group(0).kill_on_drop(true);
-        let mut process = ssh.spawn().map_err(|error| {
-            CommandError::failed("failed to start `ssh`").with_hint("install OpenSSH's client").caused_by(error)
-        })?;
+    fn start(&self, mut ssh: Command) -> anyhow::Result<Session> {
+        ssh.args(["-i", key::FILE, "-l", crate::USER, "-p", &self.machine.port.to_string()]);
+        let mut process = client::spawn(ssh.args(["--", &self.machine.address, &self.binding]))?;
         let (output, input) = process.stdout.take().zip(process.stdin.take()).context("ssh has no pipes")?;
         Ok(Session { stream: join(output, input), process })
     }

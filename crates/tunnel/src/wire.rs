@@ -3,20 +3,11 @@
 //! Nothing here reads ahead, so the rest of a stream can be handed on after any frame.
 
 use std::io;
-use std::time::Duration;
 
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader, copy, copy_buf, sink};
-use tokio::net::TcpStream;
-use tokio::time::timeout;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 pub const OKAY: &[u8; 4] = b"OKAY";
 const FAIL: &[u8; 4] = b"FAIL";
-
-/// As large as a pipe.
-const BUFFER: usize = 64 << 10;
-
-/// How long a client may go on sending after the end of its answer.
-const LINGER: Duration = Duration::from_secs(10);
 
 /// The text of a `FAIL`, which adb shows to its user.
 #[derive(Debug, PartialEq, Eq)]
@@ -68,32 +59,6 @@ pub async fn answer(stream: &mut (impl AsyncWrite + Unpin), text: &str) -> Resul
 /// A client that has gone needs no reason.
 pub async fn refuse(stream: &mut (impl AsyncWrite + Unpin), Refusal(reason): &Refusal) {
     _ = stream.write_all(&[FAIL.as_slice(), &block(reason)].concat()).await;
-}
-
-/// Copies both ways until the server has ended. What a client sent before it closed still arrives.
-pub async fn splice(
-    (from_client, mut to_client): (impl AsyncRead + Unpin, impl AsyncWrite + Unpin),
-    (from_server, mut to_server): (impl AsyncRead + Unpin, impl AsyncWrite + Unpin),
-) {
-    let up = async move {
-        _ = copy_buf(&mut BufReader::with_capacity(BUFFER, from_client), &mut to_server).await;
-        _ = to_server.shutdown().await;
-        // A pipe ends only when it is closed.
-        drop(to_server);
-        std::future::pending::<()>().await;
-    };
-    let mut from_server = BufReader::with_capacity(BUFFER, from_server);
-    tokio::select! {
-        () = up => {}
-        _ = copy_buf(&mut from_server, &mut to_client) => {}
-    }
-}
-
-/// As [`splice`], and then closes the client's socket. If input were still unread then, the kernel would discard the end of the output.
-pub async fn splice_and_close(client: &mut TcpStream, server: (impl AsyncRead + Unpin, impl AsyncWrite + Unpin)) {
-    splice(client.split(), server).await;
-    _ = client.shutdown().await;
-    _ = timeout(LINGER, copy(client, &mut sink())).await;
 }
 
 fn not_adb() -> io::Error {

@@ -35,7 +35,7 @@ impl Kubernetes {
             self.bindings_api(binding.namespace().as_deref()).patch(&binding.name_any(), &params, &patch).await;
         patched
             .map(drop)
-            .map_err(failed("detach the run"))
+            .map_err(failed("end the heartbeat"))
             .or_else(|error| if error.is_not_found() { Ok(()) } else { Err(error) })
     }
 

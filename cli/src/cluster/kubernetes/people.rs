@@ -173,7 +173,7 @@ impl Kubernetes {
     }
 
     /// Asks until `is_wanted` accepts the decision and its reason.
-    async fn authorizes(
+    pub(super) async fn authorizes(
         &self,
         user: &str,
         attributes: ResourceAttributes,

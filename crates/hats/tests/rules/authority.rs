@@ -154,7 +154,15 @@ fn scope_depends_on_namespaces_and_quorum() {
         (json!([]), true, vec![Scope::Cluster]),
         (json!(["b", "a"]), true, named(&["a", "b"])),
         (
-            json!(["kube-system", "society-system", "society-runs", "society-builds", "society-registry", "society-peers", "a"]),
+            json!([
+                "kube-system",
+                "society-system",
+                "society-runs",
+                "society-builds",
+                "society-registry",
+                "society-peers",
+                "a"
+            ]),
             false,
             named(&["a"]),
         ),

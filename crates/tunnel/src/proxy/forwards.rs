@@ -9,7 +9,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Mutex, watch};
 use tokio::task::JoinSet;
 
-use super::accept::accept;
+use crate::relay::{accept, splice_and_close};
 use crate::ssh::Ssh;
 use crate::wire::{self, Refusal};
 
@@ -98,6 +98,6 @@ async fn connect(mut client: TcpStream, ssh: &Ssh, target: &Target) -> Result<()
     let mut session = ssh.session().await?;
     wire::ask(&mut session.stream, format!("host:transport:{}", target.phone)).await?;
     wire::ask(&mut session.stream, &target.remote).await?;
-    wire::splice_and_close(&mut client, session.stream.into_inner()).await;
+    splice_and_close(&mut client, session.stream.into_inner()).await;
     Ok(())
 }

@@ -1,0 +1,111 @@
+//! The accounts, roles and bindings of peers in Kubernetes.
+
+use futures::StreamExt;
+use futures::stream::{self, BoxStream};
+use hatrack_api::peer::{LENDERS, NAMESPACE};
+use hatrack_api::{GROUP, Hat, HatBinding};
+use hatrack_client::Decoded;
+use k8s_openapi::api::authorization::v1::ResourceAttributes;
+use k8s_openapi::api::core::v1::{ConfigMap, ServiceAccount};
+use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding};
+use kube::Api;
+use kube::api::{DeleteParams, ListParams, ObjectMeta, Patch, PatchParams, Preconditions};
+use kube::runtime::{WatchStreamExt, watcher};
+use serde_json::json;
+
+use super::people::apply;
+use super::{Error, Kubernetes, LIMITS, delete, failed};
+use crate::cluster::kind::Kind;
+use crate::peers::account::Peer;
+
+impl Kubernetes {
+    /// The same cluster with the permissions of a peer.
+    pub fn as_peer(&self, peer: &Peer) -> Result<Self, Error> {
+        let mut config = self.config.clone();
+        config.auth_info.impersonate = Some(peer.user());
+        Self::of(config, self.name.clone(), LIMITS)
+    }
+
+    fn accounts_of_peers(&self) -> Api<ServiceAccount> {
+        Api::namespaced(self.client.clone(), NAMESPACE)
+    }
+
+    /// Sorted by name.
+    pub async fn peers(&self) -> Result<Vec<Peer>, Error> {
+        let accounts = self.accounts_of_peers().list(&ListParams::default()).await.map_err(failed("list peers"))?;
+        Ok(accounts.iter().filter_map(Peer::of).collect())
+    }
+
+    pub async fn bindings_of_peers(&self) -> Result<Vec<Decoded<HatBinding>>, Error> {
+        let found = self.bindings_api(Some(NAMESPACE)).list(&ListParams::default()).await;
+        Ok(found.map_err(failed(HatBinding::LIST))?.items)
+    }
+
+    pub async fn hats_with_a_port(&self) -> Result<Vec<Hat>, Error> {
+        let all = self.api::<Hat>().list(&ListParams::default()).await.map_err(failed(Hat::LIST))?;
+        Ok(self.flaws.whole(all.items).into_iter().filter(|hat| hat.spec.port.is_some()).collect())
+    }
+
+    /// An item whenever a peer or one of its bindings may have changed. It never ends.
+    pub fn changes_of_peers(&self) -> BoxStream<'static, ()> {
+        let accounts = Api::<ServiceAccount>::namespaced(self.watch_client.clone(), NAMESPACE);
+        let accounts = watcher(accounts, watcher::Config::default()).default_backoff().map(drop);
+        let bindings = watcher(self.watch_api_in::<HatBinding>(Some(NAMESPACE)), watcher::Config::default());
+        stream::select(accounts, bindings.default_backoff().map(drop)).boxed()
+    }
+
+    /// The account comes first, so that `hatrack peers` shows every peer that has a role.
+    pub async fn put_peer(&self, peer: &Peer) -> Result<(), Error> {
+        apply(&self.accounts_of_peers(), &peer.account(), "write the account of the peer").await?;
+        apply(&Api::all(self.client.clone()), &peer.role(), "write the role of the peer").await?;
+        apply(&Api::all(self.client.clone()), &peer.role_binding(), "bind the role of the peer").await
+    }
+
+    /// Waits until the authorizer knows the role. Returns `false` if it does not in time.
+    pub async fn honours_peer(&self, peer: &Peer, hat: &str) -> Result<bool, Error> {
+        let attributes = ResourceAttributes {
+            group: Some(GROUP.to_owned()),
+            resource: Some("hats".to_owned()),
+            name: Some(hat.to_owned()),
+            verb: Some("wear".to_owned()),
+            ..ResourceAttributes::default()
+        };
+        self.authorizes(&peer.user(), attributes, |allowed, _| allowed).await
+    }
+
+    /// The account goes first, which closes its connections. Returns whether anything existed.
+    pub async fn delete_peer(&self, peer: &Peer) -> Result<bool, Error> {
+        const ACTION: &str = "delete the role of the peer";
+        let (client, role, any) = (|| self.client.clone(), peer.role_name(), DeleteParams::default());
+        let existed = [
+            delete(&self.accounts_of_peers(), &peer.name, &any, "delete the account of the peer").await?,
+            delete(&Api::<ClusterRoleBinding>::all(client()), &role, &any, ACTION).await?,
+            delete(&Api::<ClusterRole>::all(client()), &role, &any, ACTION).await?,
+        ];
+        Ok(existed.contains(&true))
+    }
+
+    /// Deletes a binding, also one that cannot be read, but not a newer one of the same name.
+    pub async fn release_of_peer(&self, binding: &ObjectMeta) -> Result<(), Error> {
+        let preconditions = Preconditions { uid: binding.uid.clone(), resource_version: None };
+        let params = DeleteParams { preconditions: Some(preconditions), ..DeleteParams::default() };
+        let name = binding.name.as_deref().unwrap_or_default();
+        delete(&self.bindings_api(Some(NAMESPACE)), name, &params, "delete the binding").await.map(drop)
+    }
+
+    fn maps_of_peers(&self) -> Api<ConfigMap> {
+        Api::namespaced(self.client.clone(), NAMESPACE)
+    }
+
+    /// Destination and host key of each lender. `None` if the component is not installed.
+    pub async fn lenders(&self) -> Result<Option<Vec<String>>, Error> {
+        let found = self.maps_of_peers().get_opt(LENDERS).await.map_err(failed("get the addresses for peers"))?;
+        Ok(found.map(|map| map.data.unwrap_or_default().into_values().collect()))
+    }
+
+    pub async fn publish_lender(&self, host: &str, invitation: &str) -> Result<(), Error> {
+        let patch = Patch::Merge(json!({"data": {host: invitation}}));
+        let patched = self.maps_of_peers().patch(LENDERS, &PatchParams::default(), &patch).await;
+        patched.map(drop).map_err(failed("publish the address for peers"))
+    }
+}

@@ -1,0 +1,32 @@
+//! `hatrack peer`.
+
+mod add;
+mod remove;
+
+use hatrack_service::error::reason;
+
+use super::peers::connect;
+use crate::args::{Peer, PeerGate, PeerVerb};
+use crate::exit::{Exit, until_terminated};
+use crate::output::Printer;
+use crate::peers::{gate, lender};
+
+pub async fn run(options: &Peer, printer: &Printer) -> anyhow::Result<Exit> {
+    match &options.verb {
+        PeerVerb::Add(options) => add::run(options, &connect(&options.cluster).await?, printer).await,
+        PeerVerb::Remove(options) => remove::run(options, &connect(&options.cluster).await?, printer).await,
+        PeerVerb::Serve(options) => {
+            options.log.init();
+            let serving = Box::pin(lender::serve(options, connect(&options.cluster).await?));
+            until_terminated(async { match serving.await? {} }).await
+        }
+        // The borrower shows this line within a message of its own.
+        PeerVerb::Gate(PeerGate { socket, key }) => match gate::serve(socket, *key).await {
+            Ok(()) => Ok(Exit::Success),
+            Err(error) => {
+                printer.message(&reason(&error));
+                Ok(Exit::No)
+            }
+        },
+    }
+}

@@ -1,0 +1,16 @@
+//! Lends hats to other clusters. Only the lender has state.
+//!
+//! ```text
+//!   client ──> ssh ═══════ sshd ──> gate ──> the hat's service, on its node
+//!               │            │       │ asks
+//!   `hatrack borrow` (login) └─ `hatrack peer serve` (lender) ──> API server
+//! ```
+//!
+//! Each call and each TCP connection is a session of one ssh login, with a gate process of its own. sshd forwards no ports, because an old login
+//! would then reach the service of the next wearer.
+
+pub mod account;
+pub mod gate;
+pub mod lender;
+pub mod login;
+pub mod protocol;
