@@ -4,7 +4,7 @@
 //! * `access`: an administrator adds and removes people.
 //! * `tutorial`: the commands of `docs/tutorial.md` do what it says.
 //! * `tunnel`: phones come to the wearer's computer, through a real sshd and adb.
-//! * `peers`: clusters lend hats to each other.
+//! * `peers`: clusters lend hats to each other. `rdf`: other programs read their exports.
 //! * `files`: damaged and oversized files.
 //! * `monitoring`, `logs`, `history`: the owner hears of trouble, and sees what has happened.
 //! * `society`: AI agents run, remember, signal and propose.
@@ -40,6 +40,7 @@ mod peers {
 mod people;
 mod person;
 mod programs;
+mod rdf;
 #[allow(clippy::needless_pass_by_value, reason = "JSON is written in place")]
 mod society {
     mod lab;

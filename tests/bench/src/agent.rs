@@ -26,6 +26,8 @@ pub(crate) struct Node {
     pub(crate) name: String,
     /// Its certificate.
     pub(crate) identity: Identity,
+    /// Further tables of its agent's configuration.
+    pub(crate) tables: String,
     folder: TempDir,
 }
 
@@ -50,7 +52,7 @@ impl Cluster {
         {
             tokio::task::yield_now().await;
         }
-        Ok(Node { name, identity, folder: tempfile::tempdir()? })
+        Ok(Node { name, identity, tables: String::new(), folder: tempfile::tempdir()? })
     }
 
     /// Starts the agent on a machine on paper, of which `answers` tell more.
@@ -64,7 +66,7 @@ impl Cluster {
         let file = node.folder.path().join("agent.toml");
         let state = node.folder.path().join("state");
         let told = answers.map_or_else(|| "[nvml]\nmode = \"off\"\n".to_owned(), Answers::configuration);
-        std::fs::write(&file, configuration(node, kubeconfig, root, &state) + &told)?;
+        std::fs::write(&file, configuration(node, kubeconfig, root, &state) + &told + &node.tables)?;
         let environment = answers.into_iter().flat_map(Answers::environment);
         Process::start(Command::new(&self.binary).args(["run", "--config"]).arg(&file).envs(environment))
     }

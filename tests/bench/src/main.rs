@@ -4,6 +4,7 @@
 
 mod agent;
 mod answers;
+mod borrowing;
 mod builds;
 mod connection;
 mod discovery;
@@ -82,6 +83,8 @@ enum Topic {
     Phones,
     /// `adb push` and a new adb connection through the tunnel, beside `ssh -L`; needs root
     Tunnel,
+    /// A download and a new connection through `hatrack borrow`, beside `ssh -L`, and its end; needs root
+    Borrowing,
     /// `hatrack run` on a real kubelet, beside `kubectl run`, `kubectl cp` and Slurm's `srun`; needs root
     Runs,
     /// `hatrack build` on that kubelet, beside `buildctl` with a daemon that already runs; needs root
@@ -138,6 +141,7 @@ async fn measure(table: &mut Table, topic: Topic) -> Result<()> {
         Topic::Rest => with_agent(table, footprint::measure_rest).await,
         Topic::Phones => with_agent(table, phones::measure).await,
         Topic::Tunnel => tunnel::measure(table).await,
+        Topic::Borrowing => with_agent(table, borrowing::measure).await,
         Topic::Runs => runs::measure(table).await,
         Topic::Builds => builds::measure(table).await,
         Topic::Lending => lending::measure(table).await,

@@ -86,7 +86,7 @@ async fn open_tunnel(hats: &Path, sshd: &Sshd, phone: SocketAddr, serving: &mut 
     Ok(address)
 }
 
-async fn forward(home: &Path, sshd: &Sshd, server: SocketAddr) -> Result<(SocketAddr, Child)> {
+pub(crate) async fn forward(home: &Path, sshd: &Sshd, server: SocketAddr) -> Result<(SocketAddr, Child)> {
     Command::new("ssh-keygen").args(["-qt", "ed25519", "-N", "", "-f", "key"]).current_dir(home).status().await?;
     fs::copy(home.join("key.pub"), sshd.keys_of_root())?;
     let address = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?.local_addr()?;
