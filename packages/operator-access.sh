@@ -4,13 +4,15 @@
 # nothing and succeeds.
 #
 #   KUBECONFIG         kubeconfig of the administrator
-#   STATE_DIRECTORY    folder of the operator's kubeconfig
+#   STATE_DIRECTORY    folder of the new kubeconfig
+#   SOCIETY_USER       `lender` for society:lender, the user of `hatrack peer serve` [default: operator]
 #   RESTART            unit to restart after a renewal, if it runs
 set -euo pipefail
 umask 077
 
+readonly user=${SOCIETY_USER:-operator}
 readonly access=$STATE_DIRECTORY/kubeconfig
-readonly certificate=$STATE_DIRECTORY/operator.crt
+readonly certificate=$STATE_DIRECTORY/$user.crt
 readonly lifetime=$((90 * 24 * 60 * 60))
 readonly patience=100
 
@@ -50,7 +52,7 @@ ask() {
 apiVersion: certificates.k8s.io/v1
 kind: CertificateSigningRequest
 metadata:
-  generateName: hatrack-operator-
+  generateName: hatrack-$user-
 spec:
   signerName: kubernetes.io/kube-apiserver-client
   expirationSeconds: $lifetime
@@ -66,7 +68,7 @@ REQUEST
   done
   kubectl delete "$name" >/dev/null
   [ -n "$signed" ] || fail "the certificate was not signed within $patience s" "check that kube-controller-manager runs with its signer"
-  base64 --decode <<<"$signed" >"$work/operator.crt"
+  base64 --decode <<<"$signed" >"$work/$user.crt"
 }
 
 # The address and the CA of the API server come from the administrator's kubeconfig.
@@ -78,28 +80,35 @@ write_access() {
   {
     kubectl config --kubeconfig "$new" set-cluster cluster --server "$server" --tls-server-name "$name" \
       --certificate-authority "$work/ca.crt" --embed-certs
-    kubectl config --kubeconfig "$new" set-credentials operator --client-key "$work/key" \
-      --client-certificate "$work/operator.crt" --embed-certs
-    kubectl config --kubeconfig "$new" set-context operator --cluster cluster --user operator
-    kubectl config --kubeconfig "$new" use-context operator
+    kubectl config --kubeconfig "$new" set-credentials "$user" --client-key "$work/key" \
+      --client-certificate "$work/$user.crt" --embed-certs
+    kubectl config --kubeconfig "$new" set-context "$user" --cluster cluster --user "$user"
+    kubectl config --kubeconfig "$new" use-context "$user"
   } >/dev/null
   kubectl --kubeconfig "$new" --cache-dir "$work/cache" --request-timeout 30s get --raw /api >/dev/null ||
     fail "the new kubeconfig does not work, and was not saved" \
       "the administrator's kubeconfig needs the CA of the cluster: kubectl config set-cluster NAME --certificate-authority FILE"
-  mv "$work/operator.crt" "$certificate"
+  mv "$work/$user.crt" "$certificate"
   mv "$new" "$access"
 }
 
+case $user in
+operator) other=lender ;;
+lender) other=operator ;;
+*) fail "SOCIETY_USER is $user" "set it to operator or lender" ;;
+esac
+[ ! -e "$STATE_DIRECTORY/$other.crt" ] || fail "$access is the kubeconfig of the $other" "give the $user its own STATE_DIRECTORY"
+
 if lasts && has_same_ca; then
-  say "the operator's certificate is valid until $(openssl x509 -noout -enddate -in "$certificate" | cut --delimiter = --fields 2)"
+  say "the $user's certificate is valid until $(openssl x509 -noout -enddate -in "$certificate" | cut --delimiter = --fields 2)"
   exit 0
 fi
 work=$(mktemp --directory "$STATE_DIRECTORY/new.XXXXXX")
 trap 'rm -rf "$work"' EXIT
-openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj /CN=society:operator \
+openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj "/CN=society:$user" \
   -keyout "$work/key" -out "$work/request" 2>/dev/null
 ask
 write_access
-say "the operator has a new certificate"
+say "the $user has a new certificate"
 # --no-block: at boot, that unit waits for this script.
 [ -z "${RESTART-}" ] || systemctl --no-block try-restart "$RESTART"

@@ -1,4 +1,4 @@
-//! Tests the script that requests the operator's certificate, with a real API server.
+//! Tests the script that requests the certificates of operator and lender, with a real API server.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a test fails by panicking")]
 
 use std::fs;
@@ -22,6 +22,7 @@ struct Machine {
     folder: TempDir,
     administrator: PathBuf,
     kubectl: PathBuf,
+    user: Option<&'static str>,
 }
 
 impl Machine {
@@ -35,7 +36,7 @@ impl Machine {
         fs::write(&text, DATE).unwrap();
         assert!(std::process::Command::new("install").args([text, date]).status().unwrap().success());
         let administrator = plane.kubeconfig_for(&plane.admin_identity().unwrap()).unwrap();
-        Self { folder, administrator, kubectl }
+        Self { folder, administrator, kubectl, user: None }
     }
 
     /// Runs the script some days later. Returns its output.
@@ -49,7 +50,7 @@ impl Machine {
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../packages/operator-access.sh");
         let path = format!("{}:{}", self.folder.path().join("bin").display(), std::env::var("PATH").unwrap());
         let mut command = Command::new("bash");
-        command.arg(script).env("DAYS", days.to_string());
+        command.arg(script).env("DAYS", days.to_string()).envs(self.user.map(|user| ("SOCIETY_USER", user)));
         command.env("PATH", path).env("STATE_DIRECTORY", self.folder.path()).env("KUBECONFIG", &self.administrator);
         // kubectl has its cache in the home folder.
         command.env("HOME", self.folder.path());
@@ -101,6 +102,25 @@ async fn certificate_is_renewed_in_the_last_third_of_its_lifetime() {
     let left = requests["items"].as_array().unwrap().iter();
     let left: Vec<_> = left.filter(|request| request["metadata"]["generateName"] == "hatrack-operator-").collect();
     assert!(left.is_empty(), "{left:?}");
+}
+
+#[tokio::test]
+async fn lender_gets_a_certificate_that_no_other_user_replaces() {
+    let plane = ControlPlane::shared().await.unwrap();
+    let mut machine = Machine { user: Some("lender"), ..Machine::of(&plane) };
+    assert!(machine.run(0).await.contains("the lender has a new certificate"));
+    assert!(machine.run(58).await.contains("the lender's certificate is valid until"));
+
+    for (user, refusal) in
+        [(None, "is the kubeconfig of the lender"), (Some("lender/O=admins"), "set it to operator or lender")]
+    {
+        machine.user = user;
+        let (succeeded, said) = machine.try_to_run(0).await;
+        assert!(!succeeded && said.contains(refusal), "{said}");
+    }
+    let known = machine.kubectl(&machine.access(), &["auth", "whoami"]).await;
+    assert_eq!(known["status"]["userInfo"]["username"], "society:lender");
+    assert_eq!(known["status"]["userInfo"]["groups"], serde_json::json!(["system:authenticated"]));
 }
 
 async fn ca_comes_from_a_file_and_a_missing_one_is_restored(machine: &Machine, ca: &str) {
