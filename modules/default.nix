@@ -30,6 +30,8 @@ let
     operations = ./repair/operations.nix;
     operator = ./kubernetes/operator.nix;
     ops = ./repair/ops.nix;
+    peer-ports = ./peers/ports.nix;
+    peers = ./peers/peers.nix;
     personas = ./repair/personas.nix;
     phone-orchestrator = ./classes/phone-orchestrator.nix;
     pi-ai-hat = ./classes/pi-ai-hat.nix;

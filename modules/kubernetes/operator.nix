@@ -23,17 +23,10 @@ let
     }
   ];
 
-  access = pkgs.writeShellApplication {
-    name = "hatrack-operator-access";
-    runtimeInputs = [
-      pkgs.coreutils
-      pkgs.kubectl
-      pkgs.openssl
-      pkgs.systemd
-    ];
-    text = builtins.readFile ../../packages/operator-access.sh;
+  access = import ../../lib/client-certificate.nix { inherit lib pkgs; } {
+    user = "operator";
+    unit = "hatrack-operator.service";
   };
-  accessFolder = "hatrack-operator";
 in
 {
   _class = "nixos";
@@ -81,42 +74,8 @@ in
       toml.generate "operator.toml" cfg.settings
     );
 
-    systemd.services.hatrack-operator-access = {
-      description = "Certificate of the hatrack operator";
-      after = [ "k3s.service" ];
-      environment = {
-        KUBECONFIG = "/etc/rancher/k3s/k3s.yaml";
-        # The operator has a copy of its old certificate until it restarts.
-        RESTART = "hatrack-operator.service";
-      };
-      unitConfig.StartLimitIntervalSec = 0;
-      serviceConfig = import ../../lib/hardening.nix // {
-        Type = "oneshot";
-        ExecStart = lib.getExe access;
-        # At the first boot, the API server does not answer yet.
-        Restart = "on-failure";
-        RestartSec = 10;
-        TimeoutStartSec = 120;
-        StateDirectory = accessFolder;
-        StateDirectoryMode = "0700";
-        PrivateDevices = true;
-        RestrictAddressFamilies = [
-          "AF_INET"
-          "AF_INET6"
-          "AF_UNIX"
-        ];
-        UMask = "0077";
-      };
-    };
-    systemd.timers.hatrack-operator-access = {
-      description = "Renewal of the hatrack operator's certificate";
-      wantedBy = [ "timers.target" ];
-      timerConfig = {
-        OnCalendar = "daily";
-        Persistent = true;
-        RandomizedDelaySec = "1h";
-      };
-    };
+    systemd.services.hatrack-operator-access = access.service;
+    systemd.timers.hatrack-operator-access = access.timer;
     systemd.services.hatrack-operator = {
       description = "hatrack operator";
       wantedBy = [ "multi-user.target" ];
@@ -139,7 +98,7 @@ in
 
         # The operator stores nothing on the machine: it reads its state from the API server.
         DynamicUser = true;
-        LoadCredential = "kubeconfig:/var/lib/${accessFolder}/kubeconfig";
+        LoadCredential = "kubeconfig:${access.kubeconfig}";
         PrivateDevices = true;
         PrivateUsers = true;
         ProcSubset = "pid";

@@ -245,8 +245,8 @@ start() {
     sleep 1
   done
   rm -f $state/repeats
-  # Operator and agent may have certificates of a cluster that the founder has founded meanwhile. Not every server has both.
-  for renewal in hatrack-operator-access hatrack-enroll; do systemctl start --no-block $renewal.service 2>/dev/null || true; done
+  # Operator, lender and agent may have certificates of a cluster that the founder has founded meanwhile. Not every server has all.
+  for renewal in hatrack-operator-access hatrack-peers-access hatrack-enroll; do systemctl start --no-block $renewal.service 2>/dev/null || true; done
 }
 
 # step_found ID SECONDS: starts the founder after its reset.

@@ -545,6 +545,34 @@ let
       hatrack.lending.lenders = lib.genAttrs (lib.genList toString 101) (_: nkey);
       __words = "has more than 100 entries";
     };
+    "peers without a control plane".worker = {
+      hatrack.peers.enable = true;
+      __words = "hatrack.peers.enable is set on subject, which runs no control plane";
+    };
+    "peers on the port of the host's sshd".control-plane = {
+      hatrack.peers.enable = true;
+      services.openssh.ports = [ 2222 ];
+      __words = "hatrack.peers.port of subject is also in services.openssh.ports";
+    };
+    "a port for peers with nftables".worker = {
+      hatrack.peers.servicePorts = [ 8600 ];
+      networking.nftables.enable = true;
+      __words = "hatrack.peers.servicePorts of subject needs rules for iptables";
+    };
+    "a port for peers without a firewall".worker = {
+      hatrack.peers.servicePorts = [ 8600 ];
+      networking.firewall.enable = lib.mkForce false;
+      __words = "hatrack.peers.servicePorts of subject needs rules for iptables";
+    };
+    "a port for peers that no control plane reaches".worker = {
+      hatrack.host.address = "fd00::2";
+      hatrack.peers.servicePorts = [ 8600 ];
+      __words = "hatrack.peers.servicePorts of subject would admit nobody";
+    };
+    "a port for peers that another service has".control-plane = {
+      hatrack.peers.servicePorts = [ 6443 ];
+      __words = "hatrack.peers.servicePorts of subject would close 6443";
+    };
     "runs without the images".worker = {
       hatrack.society.agents.images = false;
       hatrack.society.runs.enable = true;
@@ -1374,10 +1402,10 @@ let
       }
     );
 
-  # Values that the types of the tailnet and of the queue must refuse.
+  # Values that the types of the tailnet, of the queue and of peers must refuse.
   computers =
     let
-      inherit (subject.options.hatrack) lending tailnet;
+      inherit (subject.options.hatrack) lending peers tailnet;
       refuses = type: value: lib.optional (type.check value) "${toString value} is accepted";
     in
     refuses tailnet.url.type "http://tailnet.example.org"
@@ -1385,6 +1413,10 @@ let
     ++ refuses tailnet.url.type "https://10.0.0.1"
     ++ refuses tailnet.domain.type "tailnet internal"
     ++ refuses tailnet.people.type.nestedTypes.elemType "*"
+    ++ refuses peers.address.type "fd00::1"
+    ++ refuses peers.address.type "ssh://cellar.example.org"
+    ++ refuses peers.port.type 22
+    ++ refuses peers.servicePorts.type.nestedTypes.elemType 22
     ++ refuses lending.port.type 443;
 
   # Tests the type of IP addresses.

@@ -169,6 +169,8 @@ let
           hatrack = {
             agent.metricsFor = [ "10.0.0.0/24" ];
             gpu.devicePlugin.enable = true;
+            peers.enable = true;
+            peers.servicePorts = [ 8600 ];
             society.agents.enable = true;
             society.builds.enable = true;
             society.runs.enable = true;

@@ -380,4 +380,5 @@ texts
 // import ./builds.nix self
 // import ./computers.nix self
 // import ./monitoring.nix self
+// import ./peers.nix self
 // import ./repair.nix self
