@@ -10,6 +10,7 @@ mod enrollment;
 mod faults;
 mod kubelet;
 mod lending;
+mod lent;
 mod mirror;
 mod netboot;
 mod package;
