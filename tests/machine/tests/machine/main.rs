@@ -14,6 +14,7 @@ mod lent;
 mod mirror;
 mod netboot;
 mod package;
+mod peers;
 mod phones;
 mod preflight;
 mod repair;
