@@ -47,12 +47,8 @@ type Meanings<'a> = BTreeMap<&'a str, Result<Meaning<'a>, String>>;
 /// One entry for each pair of hats, and for each hat without a counterpart, by name. `given` has pairs that the user has named.
 pub fn compare<'a>(first: Side<'a>, second: Side<'a>, given: &[(&'a str, &'a str)]) -> Vec<Comparison> {
     let evaluator = Evaluator::default();
-    let meanings = |(export, place): Side<'a>| -> Meanings<'a> {
-        let meaning = |hat| Meaning::of(hat, &evaluator).map_err(|why| format!("{place}: {why}"));
-        export.hats.iter().map(|(name, hat)| (name.as_str(), meaning(hat))).collect()
-    };
-    let (first, second) = (meanings(first), meanings(second));
-    let mut pairs = Pairs { first, second, forward: BTreeMap::new(), back: BTreeMap::new(), evaluator };
+    let (first, second) = (meanings(first, &evaluator), meanings(second, &evaluator));
+    let mut pairs = Pairs { first, second, evaluator, ..Pairs::default() };
     for (one, other) in given {
         pairs.add(one, other);
     }
@@ -60,12 +56,29 @@ pub fn compare<'a>(first: Side<'a>, second: Side<'a>, given: &[(&'a str, &'a str
     pairs.comparisons()
 }
 
+fn meanings<'a>((export, place): Side<'a>, evaluator: &Evaluator) -> Meanings<'a> {
+    let mut budget = permissions::MAX_IN_ALL;
+    let mut meaning = |hat| Meaning::of(hat, evaluator, &mut budget).map_err(|why| format!("{place}: {why}"));
+    let mut all: Meanings<'a> = export.hats.iter().map(|(name, hat)| (name.as_str(), meaning(hat))).collect();
+    for (name, hat) in &export.hats {
+        for below in hat.spec.iter().flat_map(|spec| &spec.supervises) {
+            if let Some(Ok(below)) = all.get_mut(below.as_str()) {
+                below.supervisors.insert(name);
+            }
+        }
+    }
+    all
+}
+
 /// Which hat of the second export stands for which of the first.
+#[derive(Default)]
 struct Pairs<'a> {
     first: Meanings<'a>,
     second: Meanings<'a>,
     forward: BTreeMap<&'a str, &'a str>,
     back: BTreeMap<&'a str, &'a str>,
+    /// Pairs, in both orders, that have neither the name nor the meaning in common. A link to one is no link to the other.
+    guessed: BTreeSet<(&'a str, &'a str)>,
     evaluator: Evaluator,
 }
 
@@ -92,14 +105,21 @@ impl<'a> Pairs<'a> {
             }
         }
         candidates.sort_unstable();
-        for (_, _, one, other) in candidates {
+        for (distance, _, one, other) in candidates {
             self.add(one, other);
+            if distance != (0, 0) && self.forward.get(one) == Some(&other) {
+                self.guessed.extend([(one, other), (other, one)]);
+            }
         }
     }
 
     /// By the numbers of links, then by their names.
     fn link_distance(&self, one: &Meaning<'_>, other: &Meaning<'_>) -> (usize, usize) {
-        let links = [(&one.supervises, &other.supervises), (&one.conflicts, &other.conflicts)];
+        let links = [
+            (&one.supervises, &other.supervises),
+            (&one.supervisors, &other.supervisors),
+            (&one.conflicts, &other.conflicts),
+        ];
         let by_number = links.iter().map(|(one, other)| one.len().abs_diff(other.len()));
         let by_name = links.iter().map(|(one, other)| self.unmatched(one, other).0.len());
         (by_number.sum(), by_name.sum())
@@ -110,7 +130,7 @@ impl<'a> Pairs<'a> {
         type Names<'a> = BTreeMap<&'a str, &'a str>;
         let only = |own: &BTreeSet<&'n str>, others: &BTreeSet<&str>, there: &Names<'_>, back: &Names<'_>| {
             let is_matched = |name: &str| match there.get(name) {
-                Some(counterpart) => others.contains(counterpart),
+                Some(counterpart) => others.contains(counterpart) && !self.guessed.contains(&(name, counterpart)),
                 None => others.contains(name) && !back.contains_key(name),
             };
             own.iter().copied().filter(|name| !is_matched(name)).collect()

@@ -11,7 +11,7 @@ use anyhow::Context;
 use hatrack_service::error::{WithHint, reason, refusal};
 use hatrack_tunnel::relay;
 use tokio::net::TcpListener;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::{sleep, timeout};
 
 use self::follow::{Follower, Progress};
@@ -22,7 +22,7 @@ use crate::errors;
 use crate::exit::Exit;
 use crate::output::Printer;
 use crate::peers::login::Login;
-use crate::peers::protocol::Call;
+use crate::peers::protocol::{Call, MAX_CONNECTIONS};
 
 /// How long a new connection waits while the login is made again or the hat moves.
 const PAUSE_LIMIT: Duration = Duration::from_mins(1);
@@ -91,12 +91,19 @@ async fn work(
 /// Runs until it is dropped, which ends the connections.
 async fn serve(listener: TcpListener, login: &Arc<Login>, progress: &watch::Receiver<Progress>, printer: &Printer) {
     let (failed, mut failures) = mpsc::channel(1);
+    let places = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     let accepting = relay::accept(listener, |client| {
         let (login, mut progress, failed) = (Arc::clone(login), progress.clone(), failed.clone());
-        async move {
+        let place = Arc::clone(&places).try_acquire_owned().ok();
+        let connection = async move {
+            let _place =
+                place.with_context(|| format!("a peer has at most {MAX_CONNECTIONS} connections at a time"))?;
             let active = timeout(PAUSE_LIMIT, progress.wait_for(|progress| progress.is_active));
-            let Some(uid) = active.await.ok().and_then(|progress| progress.ok()?.uid.clone()) else { return };
-            if let Err(error) = login.connect(uid, client).await {
+            let uid = active.await.ok().and_then(|progress| progress.ok()?.uid.clone());
+            login.connect(uid.context("the hat is not Active")?, client).await
+        };
+        async move {
+            if let Err(error) = connection.await {
                 _ = failed.send(reason(&error)).await;
             }
         }

@@ -31,7 +31,8 @@ pub async fn run(options: &Diff, printer: &Printer) -> anyhow::Result<Exit> {
 async fn diff(options: &Diff, printer: &Printer) -> anyhow::Result<Exit> {
     let theirs = options.file.as_deref().map(Export::read).transpose()?;
     if let Some(theirs) = theirs.as_ref().filter(|_| options.manifests) {
-        let manifests = options.hats.iter().map(|(name, other)| manifest(theirs, other.as_ref().unwrap_or(name), name));
+        let names: Vec<_> = options.hats.iter().map(|(name, other)| (other.as_ref().unwrap_or(name), name)).collect();
+        let manifests = names.iter().map(|(name, new_name)| manifest(theirs, name, new_name, &names));
         printer.data(&manifests.collect::<anyhow::Result<Vec<_>>>()?.join("---\n"))?;
         return Ok(Exit::Success);
     }
@@ -81,12 +82,15 @@ fn absent(name: &str, place: &str) -> anyhow::Error {
     refusal(format!("there is no hat `{name}` in {place}"), "run `hatrack diff FILE` to list the hats of both")
 }
 
-fn manifest(export: &Export, name: &str, new_name: &str) -> anyhow::Result<String> {
+/// `names` has the old and the new name of each hat that is printed.
+fn manifest(export: &Export, name: &str, new_name: &str, names: &[(&String, &String)]) -> anyhow::Result<String> {
     let found = export.hats.get(name).ok_or_else(|| absent(name, "the file"))?;
     let invalid = || format!("the hat `{name}` of the file is invalid");
     let mut hat = Hat::new(new_name, found.spec.clone().map_err(|why| anyhow!(why)).with_context(invalid)?);
+    let renamed = |link: &String| names.iter().find(|(old, _)| *old == link).map_or(link, |(_, new)| new).clone();
+    hat.spec.supervises = hat.spec.supervises.iter().map(renamed).collect();
     // The hats that name it stay behind.
-    hat.spec.throttles.get_or_insert_default().conflicts_with = found.conflicts.iter().cloned().collect();
+    hat.spec.throttles.get_or_insert_default().conflicts_with = found.conflicts.iter().map(renamed).collect();
     let (schema, value) = (Hat::schema()?, json!(hat));
     match schema.check(&value).into_iter().chain(schema.check_rules(&value, None)).next() {
         Some(violation) => Err(anyhow!("{violation}").context(invalid())),

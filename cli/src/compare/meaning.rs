@@ -23,6 +23,8 @@ pub struct Meaning<'a> {
     details: Vec<(&'static str, String)>,
     requirements: Option<&'a Requirements>,
     pub supervises: BTreeSet<&'a str>,
+    /// Only for finding its counterpart: they are a part of the meaning of those hats.
+    pub supervisors: BTreeSet<&'a str>,
     pub conflicts: BTreeSet<&'a str>,
 }
 
@@ -35,7 +37,7 @@ pub struct Differences {
 }
 
 impl<'a> Meaning<'a> {
-    pub fn of(hat: &'a ExportedHat, evaluator: &Evaluator) -> Result<Self, String> {
+    pub fn of(hat: &'a ExportedHat, evaluator: &Evaluator, budget: &mut usize) -> Result<Self, String> {
         let spec = hat.spec.as_ref()?;
         // Without `..`, so that a new field cannot be forgotten.
         let HatSpec {
@@ -78,11 +80,12 @@ impl<'a> Meaning<'a> {
         ];
         let succession = term.map(|_| ("succession", format!("{:?}", succession.clone().unwrap_or_default().policy)));
         Ok(Self {
-            permissions: Permissions::of(authority, quorum_gated == Some(true))?,
+            permissions: Permissions::of(authority, quorum_gated == Some(true), budget)?,
             settings,
             details: succession.into_iter().chain(run.iter().flat_map(details_of_runs)).collect(),
             requirements: requirements.as_ref(),
             supervises: supervises.iter().map(String::as_str).collect(),
+            supervisors: BTreeSet::new(),
             conflicts: hat.conflicts.iter().map(String::as_str).collect(),
         })
     }
@@ -101,14 +104,20 @@ impl<'a> Meaning<'a> {
         }
     }
 
-    /// By how many permissions one of the two is wider, if they could be one hat under two names. Any hat is wider than an empty one.
-    pub fn distance(&self, other: &Self, evaluator: &Evaluator) -> Option<usize> {
+    /// In how many settings, or else permissions, the two differ, if they could be one hat under two names.
+    pub fn distance(&self, other: &Self, evaluator: &Evaluator) -> Option<(usize, usize)> {
         let (own, others) = (&self.permissions, &other.permissions);
-        let is_alike = self.settings == other.settings
-            && self.details == other.details
-            && (self.requirements.is_some() || own.is_empty() == others.is_empty())
-            && self.other_expressions(other, evaluator).next().is_none();
-        is_alike.then(|| own.excess_over(others).or_else(|| others.excess_over(own)))?
+        let permissions = own.excess_over(others).or_else(|| others.excess_over(own))?;
+        let changed = self.settings.iter().zip(&other.settings).filter(|(one, other)| one != other);
+        let distance = (changed.count() + usize::from(self.details != other.details), permissions);
+        // An empty hat is close to every other.
+        let has_content = self.requirements.is_some() || !(own.is_empty() || others.is_empty());
+        let is_close = distance == (0, 0) || (has_content && matches!(distance, (0, _) | (_, 0)));
+        let needs_the_same = || {
+            self.requirements.map(devices) == other.requirements.map(devices)
+                && self.other_expressions(other, evaluator).next().is_none()
+        };
+        (is_close && needs_the_same()).then_some(distance)
     }
 
     fn other_expressions(&self, other: &Self, evaluator: &Evaluator) -> impl Iterator<Item = &'static str> {

@@ -8,6 +8,9 @@ use hatrack_hats::authority;
 /// Most combinations of API group, resource and verb in the rules of one hat. The schema allows millions.
 const MAX_COMBINATIONS: usize = 4096;
 
+/// Most permissions of all hats of an export, with `*` expanded.
+pub const MAX_IN_ALL: usize = 200_000;
+
 #[derive(Debug, PartialEq)]
 pub struct Permissions {
     scope: Scope,
@@ -23,7 +26,8 @@ enum Scope {
 }
 
 impl Permissions {
-    pub fn of(authority: &Authority, is_quorum_gated: bool) -> Result<Self, String> {
+    /// `budget` is what the other hats of the export have left of [`MAX_IN_ALL`].
+    pub fn of(authority: &Authority, is_quorum_gated: bool, budget: &mut usize) -> Result<Self, String> {
         let size = |rule: &AuthorityRule| rule.api_groups.len().max(1) * rule.resources.len() * rule.verbs.len();
         if authority.rules.iter().map(size).sum::<usize>() > MAX_COMBINATIONS {
             return Err(format!(
@@ -38,6 +42,8 @@ impl Permissions {
         let mut all = Self { scope, verbs: BTreeMap::new() };
         if all.scope != Scope::Namespaces(BTreeSet::new()) {
             for rule in authority::rules(authority, true, all.scope == Scope::Cluster) {
+                let left = budget.checked_sub(rule.resources.len() * rule.verbs.len());
+                *budget = left.ok_or_else(|| format!("the hats have more than {MAX_IN_ALL} permissions in all"))?;
                 let resources = all.verbs.entry(rule.api_groups.concat()).or_default();
                 for resource in rule.resources {
                     resources.entry(resource).or_default().extend(rule.verbs.iter().cloned());

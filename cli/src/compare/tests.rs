@@ -117,6 +117,15 @@ fn what_cannot_be_read_is_not_even_the_same_as_itself() {
 }
 
 #[test]
+fn a_small_file_cannot_expand_without_a_limit() {
+    let resources: Vec<_> = (0..64).map(|number| format!("r{number}")).collect();
+    let rules = vec![json!({"apiGroups": ["*"], "verbs": ["*"], "resources": resources}); 64];
+    let spec = json!({"authority": {"rules": rules}});
+    let found = lines("{}", &json!({"a": spec, "b": spec}).to_string(), &[]);
+    assert_eq!(found, ["a Added", "b Unknown there: the hats have more than 200000 permissions in all"]);
+}
+
+#[test]
 fn renamed_hats_are_found_with_their_links() {
     let (reads, writes) = (may("get", "pods", ""), may("get, patch", "pods", ""));
     let first =
@@ -125,6 +134,10 @@ fn renamed_hats_are_found_with_their_links() {
         |work| format!("boss: {{supervises: [job], throttles: {{conflictsWith: [job]}}}}\nnap: {{}}\njob: {{{work}}}");
     assert_eq!(lines(&first, &second(&reads), &[]), ["idle=nap Same", "lead=boss Same", "work=job Same"]);
     assert_eq!(lines(&first, &second(&writes), &[])[2], "work=job Wider can also patch pods");
+    assert!(lines(&first, &second(&writes), &[])[1].starts_with("lead=boss Different also supervises job"));
+    let teams =
+        |one, other| format!("k: {{supervises: [{one}]}}\nl: {{supervises: [{other}]}}\n{one}: {{}}\n{other}: {{}}");
+    assert_eq!(lines(&teams("a", "b"), &teams("z", "x"), &[]), ["a=z Same", "b=x Same", "k Same", "l Same"]);
     // The closest wins, and an empty hat is no narrower form of another.
     let both = format!("b: {{{writes}}}\nc: {{{reads}}}");
     assert_eq!(lines(&format!("a: {{{reads}}}\nd: {{}}"), &both, &[]), ["a=c Same", "b Added", "d Missing"]);

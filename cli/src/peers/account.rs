@@ -18,6 +18,8 @@ pub struct Peer {
     /// RBAC alone would also allow the hats that all service accounts may wear.
     pub hats: BTreeSet<String>,
     pub profile: Option<String>,
+    /// UID and resource version of the account, so that a write undoes no removal that came after the reading.
+    pub version: Option<(String, String)>,
 }
 
 impl Peer {
@@ -31,6 +33,7 @@ impl Peer {
             key: key.parse().ok().filter(|_| !key.contains(['\n', '\r'])),
             hats: hats.filter(|hat| !hat.is_empty()).map(str::to_owned).collect(),
             profile: annotations.get(PROFILE).cloned(),
+            version: account.uid().zip(account.resource_version()),
         })
     }
 
@@ -65,8 +68,14 @@ impl Peer {
         let key = self.key.map(String::from).unwrap_or_default();
         let annotations = [(KEY, Some(key)), (HATS, Some(hats)), (PROFILE, self.profile.clone())];
         let annotations = annotations.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)));
+        let (uid, resource_version) = self.version.clone().unzip();
         ServiceAccount {
-            metadata: ObjectMeta { annotations: Some(annotations.collect()), ..metadata(self.name.clone()) },
+            metadata: ObjectMeta {
+                uid,
+                resource_version,
+                annotations: Some(annotations.collect()),
+                ..metadata(self.name.clone())
+            },
             automount_service_account_token: Some(false),
             ..ServiceAccount::default()
         }

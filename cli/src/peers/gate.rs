@@ -9,15 +9,15 @@ use anyhow::{Context, anyhow, bail};
 use hatrack_ops::key::PublicKey;
 use hatrack_transport::framing;
 use hatrack_tunnel::{forced_command, relay};
-use tokio::io::{AsyncReadExt, BufReader};
+use tokio::io::{AsyncReadExt, BufReader, Interest};
 use tokio::net::{TcpStream, UnixStream};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::sync::Notify;
+use tokio::time::{Instant, timeout};
 
 use super::protocol::{Call, MAX_REPLY, Question, Reply, SILENCE, START_LIMIT};
 
 /// How long one address of a node has to answer.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-const PAUSE: Duration = Duration::from_millis(200);
 
 const AWAY: &str = "the lender's service is not running";
 
@@ -31,15 +31,10 @@ pub async fn serve(socket: &Path, key: PublicKey) -> anyhow::Result<()> {
     framing::write(&mut lender, &Question { key, call: call.clone() }).await?;
     let (mut input, mut output) = forced_command::streams()?;
     if let Call::Connect(_) = call {
-        let (addresses, lasts) = permission(&mut lender, SILENCE).await?;
-        let carried = async {
-            relay::splice((input, output), connect(&addresses).await?.into_split()).await;
-            Ok(())
-        };
         return tokio::select! {
-            biased;
-            ended = until_withdrawn(&mut lender, lasts) => ended,
-            carried = carried => carried,
+            carried = carry(&mut lender) => carried,
+            // sshd has closed the session. A quiet service would keep the connection otherwise.
+            _ = output.ready(Interest::ERROR) => Ok(()),
         };
     }
     let replies = async {
@@ -68,22 +63,40 @@ async fn permission(lender: &mut Lender, limit: Duration) -> anyhow::Result<(Vec
     }
 }
 
-async fn until_withdrawn(lender: &mut Lender, mut lasts: Duration) -> anyhow::Result<()> {
-    loop {
-        (_, lasts) = permission(lender, lasts).await?;
+async fn carry(lender: &mut Lender) -> anyhow::Result<()> {
+    let ((addresses, mut lasts), renewed) = (permission(lender, SILENCE).await?, Notify::new());
+    let withdrawn = async {
+        loop {
+            (_, lasts) = permission(lender, lasts).await?;
+            renewed.notify_waiters();
+        }
+    };
+    let carried = async {
+        let mut service = connect(&addresses, &renewed).await?;
+        // The service must take no cut request for a whole one.
+        service.set_zero_linger().and(service.set_nodelay(true))?;
+        match relay::splice(forced_command::streams()?, service.split()).await {
+            Err(error) if error.kind() != io::ErrorKind::BrokenPipe => bail!("the service broke it ({})", error.kind()),
+            _ => Ok(()),
+        }
+    };
+    tokio::select! {
+        biased;
+        ended = withdrawn => ended,
+        ended = carried => ended,
     }
 }
 
-/// A service may listen only after it has loaded its model.
-async fn connect(addresses: &[SocketAddr]) -> anyhow::Result<TcpStream> {
+/// A service may listen only after it has loaded its model. Each attempt has a new permission, because the hat may have passed on since.
+async fn connect(addresses: &[SocketAddr], renewed: &Notify) -> anyhow::Result<TcpStream> {
     let (deadline, mut cause) = (Instant::now() + START_LIMIT, io::ErrorKind::TimedOut);
     for address in addresses.iter().cycle().take_while(|_| Instant::now() < deadline) {
         match timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {
-            Ok(Ok(stream)) => return Ok(stream.set_nodelay(true).map(|()| stream)?),
+            Ok(Ok(stream)) => return Ok(stream),
             Ok(Err(error)) => cause = error.kind(),
             Err(_) => {}
         }
-        sleep(PAUSE).await;
+        renewed.notified().await;
     }
     bail!("the hat's service has taken no connection for {} s ({cause}): tell the lender", START_LIMIT.as_secs())
 }

@@ -26,6 +26,9 @@ use crate::errors::CommandError;
 const MAX_MESSAGES: u64 = 16 << 10;
 pub const MAX_TEXT: usize = 400;
 
+/// How often a connection is checked for a reset by its client.
+const RESET_PERIOD: Duration = Duration::from_secs(1);
+
 pub const DENIED: &str = "Permission denied (publickey";
 
 pub struct Login {
@@ -66,16 +69,27 @@ impl Login {
     }
 
     /// Connects a client to the service. ssh gets the socket itself, so no byte passes through this process.
-    pub async fn connect(&self, uid: String, mut client: TcpStream) -> Result<()> {
+    pub async fn connect(&self, uid: String, client: TcpStream) -> Result<()> {
         // Unless the service ends the connection, the client gets a reset, so that it takes no cut answer for a whole one.
         client.set_zero_linger()?;
+        // Outside of the runtime, which each packet would wake.
+        let client = client.into_std()?;
         let (mut ssh, socket) = (self.client.further(), || client.as_fd().try_clone_to_owned());
         // Without the first session, each connection would log in by itself.
         ssh.args(["-o", "ProxyCommand=false"]).stdin(socket()?).stdout(socket()?);
         let (mut ssh, messages) = self.start(ssh, &Call::Connect(uid))?;
-        if ssh.wait().await?.success() {
+        let status = loop {
+            match timeout(RESET_PERIOD, ssh.wait()).await {
+                Ok(status) => break status?,
+                // ssh takes the reset of a client for the end of its input, and would keep the session.
+                Err(_) if client.peer_addr().is_err() => return Ok(()),
+                Err(_) => {}
+            }
+        };
+        if status.success() {
             setsockopt(&client, sockopt::Linger, &nix::libc::linger { l_onoff: 0, l_linger: 0 })?;
-            relay::close(&mut client).await;
+            client.set_nonblocking(true)?;
+            relay::close(&mut TcpStream::from_std(client)?).await;
             return Ok(());
         }
         drop(client);

@@ -53,6 +53,8 @@ fn hats_are_compared_and_adopted() {
         .run("diff garage.jsonld phone-qa --cluster cellar -o json")
         .run("diff garage.jsonld tester=trainer --cluster cellar")
         .run("diff garage.jsonld trainer --manifests");
+    let renamed = save(&mut session, "diff garage.jsonld a=executor b=hat-designer --manifests", "renamed");
+    assert!(renamed.contains("- a\n") && renamed.contains("- b\n") && !renamed.contains("executor"), "{renamed}");
     save(&mut session, "diff garage.jsonld trainer --manifests", "cellar/hats/trainer.yaml");
     session.note("with that manifest").run("diff garage.jsonld trainer --cluster cellar");
     edit(&mut session, "cellar/hatpolicies/default.yaml", "cooldownSeconds: 300", "cooldownSeconds: 60");

@@ -151,7 +151,7 @@ impl<R: AsyncRead + Unpin, W: AsyncWrite + Unpin> Session<'_, R, W> {
         // Until it has answered, the server would take further bytes as a part of the request.
         timeout(TIMEOUT, wire::ask(&mut phone, request)).await.map_err(|_| barred("the phone does not answer"))??;
         self.output.write_all(OKAY).await?;
-        splice((&mut self.input, &mut self.output), phone.into_split()).await;
+        _ = splice((&mut self.input, &mut self.output), phone.into_split()).await;
         Ok(())
     }
 

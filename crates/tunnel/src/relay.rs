@@ -1,5 +1,6 @@
 //! Accepts TCP connections, and passes their bytes on.
 
+use std::io;
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, BufReader, copy, copy_buf, sink};
@@ -30,11 +31,11 @@ pub async fn accept<F: Future<Output = ()> + Send + 'static>(listener: TcpListen
     }
 }
 
-/// Copies both ways until the server has ended. What a client sent before it closed still arrives.
+/// Copies both ways until the server has ended. What a client sent before it closed still arrives. An error is one of the way to the client.
 pub async fn splice(
     (from_client, mut to_client): (impl AsyncRead + Unpin, impl AsyncWrite + Unpin),
     (from_server, mut to_server): (impl AsyncRead + Unpin, impl AsyncWrite + Unpin),
-) {
+) -> io::Result<()> {
     let up = async move {
         _ = copy_buf(&mut BufReader::with_capacity(BUFFER, from_client), &mut to_server).await;
         _ = to_server.shutdown().await;
@@ -44,8 +45,8 @@ pub async fn splice(
     };
     let mut from_server = BufReader::with_capacity(BUFFER, from_server);
     tokio::select! {
-        () = up => {}
-        _ = copy_buf(&mut from_server, &mut to_client) => {}
+        () = up => Ok(()),
+        copied = copy_buf(&mut from_server, &mut to_client) => copied.map(drop),
     }
 }
 
@@ -54,7 +55,7 @@ pub(crate) async fn splice_and_close(
     client: &mut TcpStream,
     server: (impl AsyncRead + Unpin, impl AsyncWrite + Unpin),
 ) {
-    splice(client.split(), server).await;
+    _ = splice(client.split(), server).await;
     close(client).await;
 }
 

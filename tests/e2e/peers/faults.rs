@@ -9,9 +9,11 @@ use hatrack_testbed::soon;
 use k8s_openapi::api::core::v1::ServiceAccount;
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding};
 use kube::Api;
-use kube::api::DeleteParams;
+use kube::api::{DeleteParams, Patch, PatchParams};
 use nix::sys::signal::Signal;
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
+use serde_json::json;
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, Interest};
+use tokio::net::TcpListener;
 use tokio::process::{Child, ChildStdout};
 
 use super::site::{Site, is_closed};
@@ -125,4 +127,38 @@ async fn the_lender_ends_everything_alone_and_nothing_is_left() {
         assert!(Api::<ClusterRoleBinding>::all(admin()).get_opt(&role).await.unwrap().is_none());
     }
     assert_eq!(owner.types("peer remove garage").await.code, 1);
+}
+
+#[tokio::test]
+async fn resets_pass_both_ways_and_a_term_ends_without_operator_and_agent() {
+    if !is_root("sshd") {
+        return;
+    }
+    let (site, service) = (Box::pin(Site::start()).await, TcpListener::bind("127.0.0.1:0").await.unwrap());
+    site.change_hat(json!({"port": service.local_addr().unwrap().port()})).await.unwrap();
+    site.add("garage", "").await;
+    let borrower = site.borrow("garage");
+    let accept = async || soon("a connection", service.accept()).await.unwrap().0;
+
+    let (mut client, mut served) = (borrower.dial().await, accept().await);
+    served.write_u8(1).await.unwrap();
+    soon("half an answer", client.read_u8()).await.unwrap();
+    served.set_zero_linger().unwrap();
+    drop(served);
+    assert_eq!(soon("the reset", client.read_u8()).await.unwrap_err().kind(), ErrorKind::ConnectionReset);
+
+    // This service neither writes nor closes.
+    let (client, served) = (borrower.dial().await, accept().await);
+    client.into_inner().set_zero_linger().unwrap();
+    soon("the end of the gate", served.ready(Interest::ERROR)).await.unwrap();
+
+    let _ssh = site.ssh("garage", "", &format!("connect {}", site.uid("garage").await)).spawn().unwrap();
+    let served = accept().await;
+    for away in [&borrower.running.program, &site.cluster.operator, &site.cluster.agent] {
+        away.signal(Signal::SIGSTOP);
+    }
+    let bindings = Api::<HatBinding>::namespaced(site.cluster.plane.operator().await.unwrap(), NAMESPACE);
+    let over = Patch::Merge(json!({"status": {"expiresAt": "2020-01-01T00:00:00Z"}}));
+    bindings.patch_status("garage.echo", &PatchParams::default(), &over).await.unwrap();
+    is_closed(served).await;
 }

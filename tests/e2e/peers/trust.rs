@@ -58,6 +58,7 @@ async fn a_borrower_gets_its_port_and_nothing_else() {
     }
     is_closed(borrower.dial().await).await;
     borrower.says("at most 64 connections").await;
+    assert!(site.answer("garage", "", &format!("connect {uid}")).await.contains("at most 64 connections"));
     // The old service still listens.
     site.change_hat(json!({"port": service.port() ^ 1})).await.unwrap();
     for stream in streams {

@@ -9,7 +9,7 @@ use k8s_openapi::api::authorization::v1::ResourceAttributes;
 use k8s_openapi::api::core::v1::{ConfigMap, ServiceAccount};
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding};
 use kube::Api;
-use kube::api::{DeleteParams, ListParams, ObjectMeta, Patch, PatchParams, Preconditions};
+use kube::api::{DeleteParams, ListParams, ObjectMeta, Patch, PatchParams, PostParams, Preconditions};
 use kube::runtime::{WatchStreamExt, watcher};
 use serde_json::json;
 
@@ -55,8 +55,13 @@ impl Kubernetes {
     }
 
     /// The account comes first, so that `hatrack peers` shows every peer that has a role.
-    pub async fn put_peer(&self, peer: &Peer) -> Result<(), Error> {
-        apply(&self.accounts_of_peers(), &peer.account(), "write the account of the peer").await?;
+    pub async fn put_peer(&self, peer: &mut Peer) -> Result<(), Error> {
+        let (accounts, account) = (self.accounts_of_peers(), peer.account());
+        let written = match peer.version {
+            Some(_) => accounts.patch(&peer.name, &PatchParams::default(), &Patch::Merge(account)).await,
+            None => accounts.create(&PostParams::default(), &account).await,
+        };
+        peer.version = Peer::of(&written.map_err(failed("write the account of the peer"))?).and_then(|new| new.version);
         apply(&Api::all(self.client.clone()), &peer.role(), "write the role of the peer").await?;
         apply(&Api::all(self.client.clone()), &peer.role_binding(), "bind the role of the peer").await
     }

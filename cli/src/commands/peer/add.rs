@@ -19,20 +19,21 @@ pub async fn run(options: &AddPeer, cluster: &Kubernetes, printer: &Printer) -> 
         refusal("this cluster lacks the component for peers", hint)
     })?;
     let peers = cluster.peers().await?;
-    let old =
+    let mut old =
         peers.iter().find(|peer| peer.name == options.name).cloned().unwrap_or_else(|| Peer::named(&options.name));
-    let peer = changed(old.clone(), options, &peers)?;
+    let mut peer = changed(old.clone(), options, &peers)?;
     for hat in &options.hats {
         must_have_a_port(cluster, hat).await?;
     }
     if peer.key != old.key {
         // No key is valid meanwhile, so the new one cannot take up a term of the old one, also if this is interrupted.
-        if old.key.is_some() {
-            cluster.put_peer(&Peer { key: None, ..old }).await?;
+        if old.key.take().is_some() {
+            cluster.put_peer(&mut old).await?;
+            peer.version = old.version;
         }
         remove::release(cluster, &peer, |_| true, printer).await?;
     }
-    cluster.put_peer(&peer).await?;
+    cluster.put_peer(&mut peer).await?;
     for hat in &options.hats {
         if !cluster.honours_peer(&peer, hat).await? {
             printer.note(&format!("the API server does not know the permission for {hat} yet"));

@@ -33,7 +33,7 @@ pub async fn run(options: &RemovePeer, cluster: &Kubernetes, printer: &Printer) 
     let mut peer = cluster.peers().await?.into_iter().find(|peer| peer.name == *name).ok_or_else(unknown)?;
     let not_lent = hats.iter().find(|hat| !peer.hats.contains(*hat));
     peer.hats.retain(|hat| !hats.contains(hat));
-    cluster.put_peer(&peer).await?;
+    cluster.put_peer(&mut peer).await?;
     release(cluster, &peer, |hat| !peer.hats.contains(hat), printer).await?;
     if let Some(hat) = not_lent {
         return Err(refusal(format!("{hat} was not lent to {name}"), HINT));

@@ -40,8 +40,10 @@ impl Access {
             Some(Decoded::Unreadable(_)) => return waiting("the lender cannot read the request"),
             _ => return Self::Ended("it was released"),
         };
+        if !peer.hats.contains(&binding.spec.hat) {
+            return Self::Ended("it is not lent to you any more");
+        }
         let port = state.lent(peer, &binding.spec.hat).and_then(|hat| hat.spec.port?.try_into().ok());
-        let Some(port) = port else { return Self::Ended("it is not lent to you any more") };
         let status = binding.status.clone().unwrap_or_default();
         let left = status.expires_at.map(|end| Duration::try_from(end.0.duration_since(now)).unwrap_or_default());
         let verdict = current_verdict(binding, now).verdict.map(|verdict| verdict.action);
@@ -51,7 +53,11 @@ impl Access {
             (Phase::Probation, ..) | (_, Some(VerdictAction::Probation), ..) => waiting("it is on probation"),
             (Phase::Warmup, ..) => waiting("it is in its warmup"),
             (Phase::Pending, ..) => why_held(binding),
-            (Phase::Active, _, Some(left), Some(node)) => Self::Active { service: Service { node, port }, left },
+            (Phase::Active, _, Some(left), Some(node)) => match port {
+                Some(port) => Self::Active { service: Service { node, port }, left },
+                // The term continues if the hat comes back.
+                None => waiting("the hat is missing, or has no port"),
+            },
             (Phase::Active, ..) => Self::Ended("it was granted without a term or a node"),
         }
     }
@@ -72,17 +78,16 @@ fn why_held(binding: &HatBinding) -> Access {
 }
 
 /// Whether the port belongs to this binding. Until its node says so, the service of the previous wearer may still listen there.
-pub fn is_running(node: &ClusterNode, uid: &str) -> Result<(), &'static str> {
+pub fn is_running(node: &ClusterNode, uid: &str, has_the_port: impl Fn(&str) -> bool) -> Result<(), &'static str> {
     let status = node.status.as_ref();
     let assigned = status.and_then(|status| status.hats.as_deref()).unwrap_or_default();
     let worn = status.and_then(|status| status.worn.as_deref()).unwrap_or_default();
     let state = |uid: &str| worn.iter().find(|hat| hat.binding == uid).map(|hat| hat.state);
-    let is_alone = assigned.iter().find(|hat| hat.binding == uid).is_some_and(|own| {
-        let mut others = assigned.iter().filter(|hat| hat.name == own.name && hat.binding != uid);
-        others.all(|hat| state(&hat.binding) == Some(WornState::Stopped))
-    });
+    let mut others = assigned.iter().filter(|hat| has_the_port(&hat.name) && hat.binding != uid);
+    let is_alone = others.all(|hat| state(&hat.binding) == Some(WornState::Stopped));
     match state(uid) {
         Some(WornState::Running) if is_alone => Ok(()),
+        Some(WornState::Running) => Err("another service on the hat's machine has its port: tell the lender"),
         Some(WornState::Failed) => Err("the hat's service has failed: tell the lender"),
         _ => Err("the hat's machine has not started it"),
     }
@@ -121,7 +126,11 @@ mod tests {
         let hat = |name| from_value(json!({"metadata": {"name": name}, "spec": {"port": 8080}})).unwrap();
         let state = State {
             at: tokio::time::Instant::now(),
-            peers: vec![Peer { key: Some(key), hats: ["llm".to_owned()].into(), ..Peer::named("garage") }],
+            peers: vec![Peer {
+                key: Some(key),
+                hats: ["llm", "gone"].map(str::to_owned).into(),
+                ..Peer::named("garage")
+            }],
             bindings: vec![serde_json::from_str(&binding.to_string()).unwrap()],
             hats: vec![hat("llm"), hat("private")],
         };
@@ -138,6 +147,7 @@ mod tests {
             ("metadata", "uid", json!("later"), "Ended(\"it was released"),
             ("metadata", "deletionTimestamp", json!(NOW), "Ended(\"it was released"),
             ("spec", "hat", json!("private"), "Ended(\"it is not lent"),
+            ("spec", "hat", json!("gone"), "Waiting(\"the hat is missing"),
             ("spec", "verdicts", verdict("Revoke"), "Ended(\"the lender has revoked"),
             ("spec", "verdicts", verdict("Probation"), "Waiting(\"it is on probation"),
             ("spec", "verdicts", verdict("Banish"), "Waiting(\"the lender cannot read"),
@@ -167,7 +177,7 @@ mod tests {
             let worn = [("u", own), ("old", previous)];
             let worn = worn.map(|(uid, state)| json!({"binding": uid, "state": state, "since": NOW}));
             assert_eq!(
-                is_running(&node(&json!({"hats": hats, "worn": worn})), "u").is_ok(),
+                is_running(&node(&json!({"hats": hats, "worn": worn})), "u", |hat| hat == "llm").is_ok(),
                 is_open,
                 "{own} {previous}"
             );

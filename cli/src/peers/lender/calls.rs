@@ -27,7 +27,7 @@ use crate::clock;
 use crate::cluster::request::HatRequest;
 use crate::peers::account::Peer;
 use crate::peers::protocol::{Call, MAX_CONNECTIONS, Offer, Question, Reply, SILENCE, START_LIMIT};
-use crate::view::hats;
+use crate::view::{bindings, hats};
 
 /// Most calls of one peer at a time, beside its connections.
 const MAX_CALLS: usize = 16;
@@ -110,11 +110,16 @@ impl Lender {
     }
 
     /// Where a service is, once it runs for this binding. Otherwise the reason for the peer.
-    async fn locate(&self, service: &Service, uid: &str) -> Result<Result<Vec<SocketAddr>, &'static str>> {
+    async fn locate(
+        &self,
+        state: &State,
+        service: &Service,
+        uid: &str,
+    ) -> Result<Result<Vec<SocketAddr>, &'static str>> {
         let deadline = Instant::now() + START_LIMIT;
         let node = loop {
             let node = self.reader.cluster.get::<ClusterNode>(&service.node).await?.context("the node has gone")?;
-            match access::is_running(&node, uid) {
+            match access::is_running(&node, uid, |hat| state.has_port(hat, service.port)) {
                 Ok(()) => break node,
                 Err(why) if Instant::now() >= deadline => return Ok(Err(why)),
                 Err(_) => sleep(PAUSE).await,
@@ -180,7 +185,7 @@ impl Session<'_> {
         binding.uid().context("the binding has no UID")
     }
 
-    /// The request has a heartbeat until its borrower has seen it Active. So the operator deletes one whose borrower has vanished, and a term
+    /// The request has a heartbeat until it is worn while its borrower follows it. So the operator deletes one whose borrower has vanished, and a term
     /// outlasts a broken connection.
     async fn follow(&mut self, uid: &str) -> Result<Reply> {
         let Lender { reader, grace, .. } = self.lender;
@@ -196,7 +201,7 @@ impl Session<'_> {
             };
             self.send(&reply).await;
             match state.binding(self.peer, uid) {
-                Some(Decoded::Whole(binding)) if matches!(reply, Reply::Active { .. }) => {
+                Some(Decoded::Whole(binding)) if bindings::phase(binding).is_worn() => {
                     cluster.end_heartbeat(binding).await?;
                 }
                 Some(Decoded::Whole(binding)) if binding.spec.heartbeat.is_some() && Instant::now() >= due => {
@@ -220,7 +225,7 @@ impl Session<'_> {
             other => return Ok(refusal(other)),
         };
         let (lender, mut addresses) = (self.lender, None);
-        let (mut states, mut located) = (lender.reader.subscribe(), Box::pin(lender.locate(&service, uid)));
+        let (mut states, mut located) = (lender.reader.subscribe(), Box::pin(lender.locate(state, &service, uid)));
         loop {
             let state = Arc::clone(&states.borrow_and_update());
             let lasts = match self.access(&state, uid) {

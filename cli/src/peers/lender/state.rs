@@ -50,6 +50,10 @@ impl State {
         self.hats.iter().find(|hat| hat.name_any() == name && peer.hats.contains(name))
     }
 
+    pub fn has_port(&self, name: &str, port: u16) -> bool {
+        self.hats.iter().any(|hat| hat.name_any() == name && hat.spec.port == Some(port.into()))
+    }
+
     pub fn binding(&self, peer: &Peer, uid: &str) -> Option<&Decoded<HatBinding>> {
         let found = self.bindings.iter().find(|binding| binding.meta().uid.as_deref() == Some(uid));
         found.filter(|binding| peer.hat_of(binding.meta()).is_some())
