@@ -61,6 +61,7 @@ servers: setup
 scripts: setup
 	$(STEP) tests/nix/run scripts
 	$(STEP) tests/logql/run
+	$(STEP) mesh/tests/run
 	$(STEP) tests/dependencies
 	$(STEP) tests/install
 

@@ -1,0 +1,50 @@
+"""Starts Reticulum with the listed interfaces and nothing else."""
+
+import fcntl
+import logging
+import os
+import shutil
+
+import RNS
+
+from .config import Config, ConfigError
+
+
+def start(config: Config, passphrase: str) -> None:
+    # Without a file, rns multicasts. A shared instance would give every local user a way around the passphrase.
+    lines = ["[reticulum]", "share_instance = No", "enable_transport = No", "[interfaces]"]
+    for name, options in config.interfaces.items():
+        lines += [f"[[{name}]]", "enabled = Yes", f"passphrase = {passphrase}"]
+        lines += [f"{key} = {value}" for key, value in options.items()]
+    folder = config.runtime_directory / "reticulum"
+    try:
+        config.runtime_directory.mkdir(exist_ok=True)
+        # The descriptor stays open, and holds the lock until the process ends.
+        fcntl.flock(os.open(config.runtime_directory, os.O_RDONLY), fcntl.LOCK_EX | fcntl.LOCK_NB)
+        # rns does not write its state atomically, and none of it is needed again.
+        shutil.rmtree(folder, ignore_errors=True)
+        folder.mkdir(mode=0o700)
+        (folder / "config").write_text("\n".join(lines), "utf-8")
+    except OSError as error:
+        raise ConfigError(
+            f"failed to take the folder `{config.runtime_directory}`: {error.strerror}",
+            "runtime-directory must be writable, and no other hatrack-mesh may use it",
+        ) from error
+    # TCP would agree on packets that a modem behind it cannot send. The file cannot turn this off.
+    RNS.Reticulum.LINK_MTU_DISCOVERY = False
+    RNS.Reticulum(str(folder), loglevel=RNS.LOG_NOTICE, logdest=lambda line: logging.warning("rns: %r", line))
+
+
+def identity(private_key: bytes) -> RNS.Identity:
+    return RNS.Identity.from_bytes(private_key)
+
+
+def peer(public_key: bytes) -> RNS.Identity:
+    """Keys are pinned, so no airtime goes into announces."""
+    known = RNS.Identity(create_keys=False)
+    known.load_public_key(public_key)
+    return known
+
+
+def destination(machine: RNS.Identity, direction: int) -> RNS.Destination:
+    return RNS.Destination(machine, direction, RNS.Destination.SINGLE, "hatrack", "repair")
