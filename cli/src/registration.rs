@@ -158,6 +158,7 @@ impl Registration {
             interfaces: Some(inventory.interfaces),
             tunnel: before.and_then(|status| status.tunnel.clone()),
             runs: before.and_then(|status| status.runs),
+            mesh: before.and_then(|status| status.mesh.clone()),
             hats: before.and_then(|status| status.hats.clone()),
             worn: before.and_then(|status| status.worn.clone()),
             summary: Some(Summary { hats, ..self.inventory.summary() }),

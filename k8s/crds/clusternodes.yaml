@@ -132,7 +132,7 @@ spec:
               rule: "!has(self.hardwareID) || self.hardwareID == '' || !has(oldSelf.hardwareID) || oldSelf.hardwareID == '' || self.hardwareID == oldSelf.hardwareID"
           status:
             description: |-
-              Observed state of the machine. The operator writes `hats`, `summary.hats` and the conditions `Ready` and `IdentityConflict`.
+              Observed state of the machine. The operator writes `hats`, `mesh`, `summary.hats` and the conditions `Ready` and `IdentityConflict`.
               The agent writes everything else.
             nullable: true
             properties:
@@ -424,6 +424,47 @@ spec:
                 nullable: true
                 type: array
                 x-kubernetes-list-type: atomic
+              mesh:
+                description: The last report by radio. Written by the operator.
+                nullable: true
+                properties:
+                  accelerators:
+                    description: Usable and present accelerators. Absent if the machine could not tell.
+                    nullable: true
+                    pattern: ^[0-9]{1,5}/[0-9]{1,5}$
+                    type: string
+                  findings:
+                    description: >-
+                      The first findings of `hatrack-keeper check machine`, except those about the
+                      connection to the cluster.
+                    maxLength: 300
+                    nullable: true
+                    type: string
+                  gpus:
+                    description: Usable and present GPUs, such as `1/1`. Absent if the machine could not tell.
+                    nullable: true
+                    pattern: ^[0-9]{1,5}/[0-9]{1,5}$
+                    type: string
+                  heardAt:
+                    description: When the bridge received the report.
+                    format: date-time
+                    type: string
+                  periodSeconds:
+                    description: Time between two reports. The machine counts as silent after three periods.
+                    format: int32
+                    maximum: 86400.0
+                    minimum: 1.0
+                    type: integer
+                  phones:
+                    description: Usable and present phones. Absent if the machine could not tell.
+                    nullable: true
+                    pattern: ^[0-9]{1,5}/[0-9]{1,5}$
+                    type: string
+                required:
+                - heardAt
+                - periodSeconds
+                type: object
+                x-kubernetes-map-type: atomic
               observedGeneration:
                 description: "`metadata.generation` of the latest `spec` that the agent has seen."
                 format: int64

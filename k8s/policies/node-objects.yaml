@@ -87,6 +87,10 @@ spec:
       message: a node may not write status.summary.hats
       reason: Forbidden
     - expression: >-
+        !variables.changesStatus || object.?status.?mesh == oldObject.?status.?mesh
+      message: a node may not write status.mesh
+      reason: Forbidden
+    - expression: >-
         !variables.changesStatus ||
         object.?status.?conditions.orValue([]).filter(c, c.type == 'Ready' || c.type == 'IdentityConflict') ==
         oldObject.?status.?conditions.orValue([]).filter(c, c.type == 'Ready' || c.type == 'IdentityConflict')

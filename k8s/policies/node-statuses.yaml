@@ -1,4 +1,4 @@
-# Only the operator can write some fields of a ClusterNode's status: the hats of the node, and whether it is Ready. This policy applies to
+# Only the operator can write some fields of a ClusterNode's status: its hats, its report by radio, and whether it is Ready. This policy applies to
 # everybody except nodes, which node-objects.yaml restricts. With separate policies, a denied request has only one message.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -27,6 +27,9 @@ spec:
       reason: Forbidden
     - expression: object.?status.?summary.?hats.orValue('') == oldObject.?status.?summary.?hats.orValue('')
       message: only the operator may write status.summary.hats
+      reason: Forbidden
+    - expression: object.?status.?mesh == oldObject.?status.?mesh
+      message: only the operator may write status.mesh
       reason: Forbidden
     - expression: >-
         object.?status.?conditions.orValue([]).filter(c, c.type == 'Ready' || c.type == 'IdentityConflict') ==

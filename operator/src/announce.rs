@@ -17,7 +17,7 @@ mod channel;
 mod checkpoint;
 mod event;
 mod log;
-mod nats;
+pub mod nats;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 
-use hatrack_api::cluster_node::check_name;
+use hatrack_api::cluster_node::{check_name, is_label};
 use hatrack_api::enrollment::MIN_LIFETIME;
 use hatrack_hats::Periods;
 use hatrack_service::Period;
@@ -38,6 +38,8 @@ pub enum ConfigError {
     LongestLife(Period),
     #[error("backoff.min ({min}) must not be longer than backoff.max ({max})")]
     Backoff { min: Period, max: Period },
+    #[error("nats.mesh-workspace needs nats.url, and must be a name of lower-case letters, digits and dashes")]
+    MeshWorkspace,
 }
 
 impl ConfigError {
@@ -53,6 +55,7 @@ impl ConfigError {
             }
             Self::LongestLife(_) => "increase enrollment.longest-life, or remove it to use the default",
             Self::Backoff { .. } => "increase backoff.max, or remove it to use the default",
+            Self::MeshWorkspace => "set the two to the workspace and the NATS server of the bridge",
         }
     }
 }
@@ -247,6 +250,8 @@ pub struct Nats {
     pub timeout: Period,
     /// How long records wait for a stream that has disappeared. Then only current subscribers receive them.
     pub stream_grace: Period,
+    /// Workspace of repair whose reports by radio go into `status.mesh`. Without it, none do.
+    pub mesh_workspace: Option<String>,
 }
 
 impl Default for Nats {
@@ -257,6 +262,7 @@ impl Default for Nats {
             certificate_authority: None,
             timeout: Period::from_secs(5),
             stream_grace: Period::from_secs(600),
+            mesh_workspace: None,
         }
     }
 }
@@ -311,6 +317,9 @@ impl Config {
         let longest = self.enrollment.longest_life;
         if longest.get() < MIN_LIFETIME {
             return Err(ConfigError::LongestLife(longest));
+        }
+        if self.nats.mesh_workspace.as_ref().is_some_and(|name| self.nats.url.is_none() || !is_label(name)) {
+            return Err(ConfigError::MeshWorkspace);
         }
         Ok(self)
     }
@@ -368,6 +377,9 @@ mod tests {
         let short = complete("[enrollment]\nlongest-life = \"9m\"");
         assert!(matches!(short, Err(ConfigError::LongestLife(_))));
         assert!(matches!(complete("[backoff]\nmin = \"1m\""), Err(ConfigError::Backoff { .. })));
+        for nats in ["mesh-workspace = 'home'", "url = 'nats://a'\nmesh-workspace = '*'"] {
+            assert!(matches!(complete(&format!("[nats]\n{nats}")), Err(ConfigError::MeshWorkspace)), "{nats}");
+        }
     }
 
     #[test]

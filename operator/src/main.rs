@@ -24,6 +24,7 @@
 //! | [`revocation`] | while leading | `spec.revoked` of ClusterNodes | removal of access |
 //! | [`node_labels`] | while leading | `status.hats` of ClusterNodes | labels of Kubernetes' Nodes |
 //! | [`readiness`] | while leading | the cache, the time | the conditions `Ready` and `IdentityConflict` |
+//! | [`mesh`] | while leading | reports of bridges on NATS | `status.mesh` of ClusterNodes |
 //! | [`society`] | while leading | Umwelts, signals, proposals, the time | their statuses; deletions |
 //!
 //! [`workloads`], [`runs`] and [`registry`] are processes of their own, with other permissions.
@@ -49,6 +50,7 @@ mod enroll;
 mod events;
 mod health;
 mod leader;
+mod mesh;
 mod metrics;
 mod node_labels;
 mod observe;

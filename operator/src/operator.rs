@@ -23,7 +23,7 @@ use crate::leader::{Elector, LeaseRelease};
 use crate::metrics::Metrics;
 use crate::observe::{self, Cache};
 use crate::serve::Status;
-use crate::{enroll, health, node_labels, readiness, revocation, society, unreadable};
+use crate::{enroll, health, mesh, node_labels, readiness, revocation, society, unreadable};
 
 /// Threads for requests, watches and HTTP. Decisions run on a thread of their own.
 const THREADS: usize = 2;
@@ -119,6 +119,9 @@ fn start_leading(tasks: &mut JoinSet<()>, context: &Context) -> anyhow::Result<(
     tasks.spawn(enroll::Approver::new(context).run());
     tasks.spawn(revocation::Revoker::new(context).run());
     tasks.spawn(readiness::ConditionWriter::new(context).run());
+    if let Some(writer) = mesh::ReportWriter::new(context) {
+        tasks.spawn(writer.run());
+    }
     society::start(tasks, context);
     Ok(())
 }

@@ -28,6 +28,7 @@ pub fn desired(
         interfaces: Some(inventory.interfaces.clone()),
         tunnel: None,
         runs: None,
+        mesh: None,
         hats: None,
         worn: (!worn.is_empty()).then(|| worn.to_vec()),
         summary: Some(inventory.summary()),
@@ -47,7 +48,7 @@ pub fn ours(status: &ClusterNodeStatus) -> ClusterNodeStatus {
         |condition: &&Condition| [kind::DEVICES_HEALTHY, kind::AS_EXPECTED].contains(&condition.type_.as_str());
     let conditions = status.conditions.iter().flatten().filter(is_ours).cloned().collect();
     let summary = status.summary.clone().map(|summary| Summary { hats: None, ..summary });
-    ClusterNodeStatus { hats: None, summary, conditions: Some(conditions), ..status.clone() }
+    ClusterNodeStatus { hats: None, mesh: None, summary, conditions: Some(conditions), ..status.clone() }
 }
 
 /// Compares two statuses. An empty list equals an absent one, and the order of conditions does not matter.

@@ -3,8 +3,9 @@
 use std::cmp::Reverse;
 
 use hatrack_api::ClusterNode;
-use hatrack_api::cluster_node::{DeviceClass, HatAssignment, Summary, condition};
+use hatrack_api::cluster_node::{DeviceClass, HatAssignment, MeshReport, Summary, condition, ready};
 use hatrack_discover::condition::all_unhealthy;
+use hatrack_service::untrusted::clean;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
@@ -12,12 +13,18 @@ use kube::ResourceExt;
 use super::table::{Cell, Column, Table};
 use super::{age, amount, device, health, order, wearer};
 use crate::args::Order;
+use crate::clock;
 use crate::output::style::{self, paint};
+
+/// Periods without a report after which a machine behind a radio counts as silent.
+const SILENT_PERIODS: i64 = 3;
 
 /// The condition `Ready` of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Readiness {
     Ready,
+    /// It has no Lease, but has reported by radio. It gets no hats.
+    Mesh,
     /// There is no operator, or the Lease has expired.
     Unknown,
     NotReady,
@@ -28,6 +35,7 @@ impl Readiness {
         match find(node, condition::READY).map(|condition| condition.status.as_str()) {
             Some("True") => Self::Ready,
             Some("False") => Self::NotReady,
+            _ if mesh(node).is_some_and(is_recent) => Self::Mesh,
             _ => Self::Unknown,
         }
     }
@@ -35,6 +43,7 @@ impl Readiness {
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Ready => "Ready",
+            Self::Mesh => "Mesh",
             Self::Unknown => "Unknown",
             Self::NotReady => "NotReady",
         }
@@ -42,7 +51,7 @@ impl Readiness {
 
     const fn style(self) -> anstyle::Style {
         match self {
-            Self::Ready => style::SUCCESS,
+            Self::Ready | Self::Mesh => style::SUCCESS,
             Self::Unknown => style::WARNING,
             Self::NotReady => style::ERROR,
         }
@@ -51,6 +60,38 @@ impl Readiness {
 
 pub fn find<'a>(node: &'a ClusterNode, kind: &str) -> Option<&'a Condition> {
     node.status.as_ref()?.conditions.as_deref()?.iter().find(|condition| condition.type_ == kind)
+}
+
+fn mesh(node: &ClusterNode) -> Option<&MeshReport> {
+    node.status.as_ref()?.mesh.as_ref()
+}
+
+fn is_recent(report: &MeshReport) -> bool {
+    clock::now().duration_since(report.heard_at.0).as_secs() < SILENT_PERIODS * i64::from(report.period_seconds)
+}
+
+/// The report by radio, while the node is shown by it.
+fn shown_report(node: &ClusterNode) -> Option<&MeshReport> {
+    mesh(node).filter(|_| Readiness::of(node) == Readiness::Mesh)
+}
+
+/// Whether the node was only ever heard by radio, so that nobody expects a Lease of it.
+fn is_radio_only(node: &ClusterNode) -> bool {
+    mesh(node).is_some() && find(node, condition::READY).is_none_or(|found| found.reason == ready::NO_LEASE)
+}
+
+/// The numbers of devices, from the agent or by radio.
+fn device_counts(node: &ClusterNode) -> Summary {
+    match shown_report(node).cloned() {
+        Some(MeshReport { gpus, phones, accelerators, .. }) => Summary { gpus, phones, accelerators, hats: None },
+        None => node.status.as_ref().and_then(|status| status.summary.clone()).unwrap_or_default(),
+    }
+}
+
+/// [`status`] with the age of a report: `Mesh, 12m ago`.
+fn status_at(node: &ClusterNode, now: Timestamp) -> String {
+    let heard = shown_report(node).map(|report| format!(", {}", age::ago(report.heard_at.0.min(now), now)));
+    status(node) + &heard.unwrap_or_default()
 }
 
 /// The column STATUS: `Ready,Cordoned`.
@@ -87,8 +128,15 @@ fn trouble_with(node: &ClusterNode, devices: impl Fn(&Condition) -> String) -> S
     if let Some(conflict) = find(node, condition::IDENTITY_CONFLICT).filter(|conflict| conflict.status == "True") {
         troubles.push(words(conflict));
     }
-    if let Some(ready) = find(node, condition::READY).filter(|ready| ready.status != "True") {
+    if let Some(ready) = find(node, condition::READY).filter(|ready| ready.status != "True" && !is_radio_only(node)) {
         troubles.push(words(ready));
+    }
+    match (Readiness::of(node), mesh(node)) {
+        (Readiness::Mesh, Some(report)) => troubles.extend(report.findings.as_deref().map(clean)),
+        (Readiness::Unknown, Some(report)) => {
+            troubles.push(format!("no report by radio since {:.0}", report.heard_at.0))
+        }
+        _ => {}
     }
     let unmet = |kind| find(node, kind).filter(|condition| condition.status != "True");
     troubles.extend(health::reported(node));
@@ -111,6 +159,7 @@ fn severity(node: &ClusterNode) -> u8 {
     match Readiness::of(node) {
         _ if is(node, condition::IDENTITY_CONFLICT, "True") => 5,
         Readiness::NotReady => 4,
+        Readiness::Mesh if is_radio_only(node) => u8::from(!trouble(node).is_empty()),
         _ if node.status.is_none() || is_silent => 3,
         _ if is(node, condition::AS_EXPECTED, "False") || !health::reported(node).is_empty() => 2,
         _ if !trouble(node).is_empty() => 1,
@@ -137,16 +186,13 @@ pub fn short_table<'a>(nodes: impl IntoIterator<Item = &'a ClusterNode>, now: Ti
     let (devices, hats, trouble) = (devices.spare(1), hats.cut_to(12), trouble.cut_to(16).free());
     let mut table = Table::new([name, status, devices, hats, trouble]);
     for node in nodes {
-        let (gpus, phones, accelerators) = match node.status.as_ref().and_then(|status| status.summary.clone()) {
-            Some(summary) => (summary.gpus, summary.phones, summary.accelerators),
-            None => (None, None, None),
-        };
+        let Summary { gpus, phones, accelerators, .. } = device_counts(node);
         let devices =
             [(gpus, DeviceClass::Gpu), (phones, DeviceClass::Phone), (accelerators, DeviceClass::Accelerator)];
         let devices = devices.into_iter().filter_map(|(summary, class)| in_words(summary.as_deref()?, class));
         table.row([
             Cell::plain(node.name_any()),
-            Cell::new(self::status(node), Readiness::of(node).style()),
+            Cell::new(status_at(node, now), Readiness::of(node).style()),
             Cell::plain(devices.collect::<Vec<_>>().join(", ")),
             Cell::plain(wearers(node, now).join("; ")),
             Cell::new(self::trouble(node), style::WARNING),
@@ -222,13 +268,12 @@ fn columns(wide: bool) -> Vec<Column> {
 }
 
 fn row(node: &ClusterNode, wide: bool, trouble: String, now: Timestamp) -> Vec<Cell> {
-    let summary = node.status.as_ref().and_then(|status| status.summary.clone()).unwrap_or_default();
-    let Summary { gpus, phones, accelerators, .. } = summary;
+    let Summary { gpus, phones, accelerators, .. } = device_counts(node);
     let created = node.metadata.creation_timestamp.as_ref().map(|created| age::between(created.0, now));
     let mut cells = vec![
         Cell::plain(node.name_any()),
         Cell::new(
-            status(node),
+            status_at(node, now),
             if is(node, condition::IDENTITY_CONFLICT, "True") { style::ERROR } else { Readiness::of(node).style() },
         ),
         Cell::plain(node.spec.class.as_str()),
@@ -284,7 +329,8 @@ fn counts(summary: &str) -> Option<(u64, u64)> {
 pub fn summary(nodes: &[ClusterNode]) -> String {
     let noun = if nodes.len() == 1 { "node" } else { "nodes" };
     let count = |readiness| nodes.iter().filter(|node| Readiness::of(node) == readiness).count();
-    let states = [Readiness::Ready, Readiness::NotReady, Readiness::Unknown].map(|state| (count(state), state));
+    let states =
+        [Readiness::Ready, Readiness::Mesh, Readiness::NotReady, Readiness::Unknown].map(|state| (count(state), state));
     let states: Vec<_> = states
         .into_iter()
         .filter(|(count, _)| *count > 0)
@@ -294,10 +340,10 @@ pub fn summary(nodes: &[ClusterNode]) -> String {
         return "no nodes".to_owned();
     }
     let mut parts = vec![format!("{} {noun}: {}", nodes.len(), states.join(", "))];
-    let summaries = || nodes.iter().filter_map(|node| node.status.as_ref()?.summary.as_ref());
-    parts.extend(total(summaries().map(|summary| &summary.gpus), "GPUs"));
-    parts.extend(total(summaries().map(|summary| &summary.phones), "phones"));
-    parts.extend(total(summaries().map(|summary| &summary.accelerators), "accelerators"));
+    let summaries: Vec<Summary> = nodes.iter().map(device_counts).collect();
+    parts.extend(total(summaries.iter().map(|summary| &summary.gpus), "GPUs"));
+    parts.extend(total(summaries.iter().map(|summary| &summary.phones), "phones"));
+    parts.extend(total(summaries.iter().map(|summary| &summary.accelerators), "accelerators"));
     parts.join(" · ")
 }
 

@@ -1,6 +1,7 @@
 //! `ClusterNode`: a machine of the cluster, its hardware and its hats.
 
 pub(crate) mod device;
+mod mesh;
 mod status;
 
 use k8s_openapi::api::coordination::v1::Lease;
@@ -9,6 +10,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use device::{Attribute, Capacity, Device, DeviceClass, Health, HealthState, attribute, capacity};
+pub use mesh::MeshReport;
 pub use status::{
     AddOn, Board, ClusterNodeStatus, Cpu, Disk, HatAssignment, Identity, Interface, NixosSystem, Summary, System,
     Tunnel, WornHat, WornState, summarize_hats,

@@ -53,7 +53,7 @@ struct LastStream {
 
 /// Why a record was not announced.
 #[derive(Debug, thiserror::Error)]
-enum NatsError {
+pub enum NatsError {
     #[error("failed to read the credentials `{0}`")]
     Credentials(std::path::PathBuf, #[source] std::io::Error),
     #[error("failed to read the CA certificate `{0}`")]
@@ -191,7 +191,7 @@ async fn with_timeout<T>(limit: Duration, work: impl Future<Output = T>) -> Resu
     timeout(limit, work).await.map_err(|_| NatsError::Timeout(limit))
 }
 
-async fn connect(config: &config::Nats, timeout: Duration) -> Result<Client, NatsError> {
+pub async fn connect(config: &config::Nats, timeout: Duration) -> Result<Client, NatsError> {
     let options = match &config.credentials {
         Some(file) => hatrack_service::text::read(file)
             .and_then(|text| ConnectOptions::with_credentials(&text))

@@ -9,10 +9,11 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::device::{Device, Health};
+use super::mesh::MeshReport;
 use crate::hat_binding::Phase;
 use crate::patterns;
 
-/// Observed state of the machine. The operator writes `hats`, `summary.hats` and the conditions `Ready` and `IdentityConflict`.
+/// Observed state of the machine. The operator writes `hats`, `mesh`, `summary.hats` and the conditions `Ready` and `IdentityConflict`.
 /// The agent writes everything else.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
@@ -50,6 +51,10 @@ pub struct ClusterNodeStatus {
     /// True if the machine is a node of Kubernetes with the plugin that gives runs their devices.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub runs: Option<bool>,
+
+    /// The last report by radio. Written by the operator.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mesh: Option<MeshReport>,
 
     /// Hats that are assigned to the node. Written by the operator.
     #[serde(default, skip_serializing_if = "Option::is_none")]

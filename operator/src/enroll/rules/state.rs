@@ -192,6 +192,16 @@ mod tests {
     }
 
     #[test]
+    fn report_by_radio_is_no_earlier_admission() {
+        let mut heard = node(&json!({}), false);
+        let ready = json!({"type": "Ready", "status": "Unknown", "reason": ready::NO_LEASE, "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"});
+        let report = json!({"heardAt": "2026-01-01T00:00:00Z", "periodSeconds": 1800, "gpus": "1/1"});
+        heard.status = serde_json::from_value(json!({"mesh": report, "conditions": [ready]})).unwrap();
+        let facts = ClusterFacts { node: Some(&heard), ..NEW };
+        assert_eq!(decide(&claim(AuthorizedBy::Token), &facts), CsrDecision::Approve { is_first: true });
+    }
+
+    #[test]
     fn machine_that_erases_its_status_still_counts_as_admitted() {
         let mut silent = node(&json!({"hardwareID": "A1"}), false);
         let with_ready = |reason: &str| {

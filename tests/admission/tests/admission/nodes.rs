@@ -155,11 +155,17 @@ async fn hats_and_readiness_are_the_operators() {
     let condition = |kind: &str, status: &str| json!({"type": kind, "status": status, "reason": "R", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"});
     node.merge_status(json!({"hats": [hat]})).await.is_forbidden("may not change its own hats");
     node.merge_status(json!({"summary": {"hats": "executor"}})).await.is_forbidden("may not write status.summary.hats");
+    let report = json!({"mesh": {"heardAt": "2026-01-01T00:00:00Z", "periodSeconds": 1800}});
+    node.merge_status(report.clone()).await.is_forbidden("may not write status.mesh");
     for kind in ["Ready", "IdentityConflict"] {
         let status = json!({"conditions": [condition(kind, "True")]});
         node.merge_status(status).await.is_forbidden("may not write the conditions Ready and IdentityConflict");
     }
-    node.status_as_operator(json!({"hats": [hat], "conditions": [condition("Ready", "False")]})).await;
+    node.status_as_operator(
+        json!({"hats": [hat], "mesh": report["mesh"], "conditions": [condition("Ready", "False")]}),
+    )
+    .await;
+    node.merge_status(json!({"mesh": null})).await.is_forbidden("may not write status.mesh");
     node.merge_status(json!({"hats": []})).await.is_forbidden("may not change its own hats");
     node.merge_status(json!({"hats": null})).await.is_forbidden("may not change its own hats");
     for conditions in [json!([]), json!([condition("Ready", "True")]), json!([condition("AsExpected", "True")])] {

@@ -128,6 +128,10 @@ async fn hats_and_readiness_of_a_node_are_not_a_persons() {
     for (status, refused) in [
         (hats.clone(), "only the operator may change the hats of a node (status.hats)"),
         (json!({"summary": {"hats": "executor"}}), "only the operator may write status.summary.hats"),
+        (
+            json!({"mesh": {"heardAt": "2026-01-01T00:00:00Z", "periodSeconds": 1800}}),
+            "only the operator may write status.mesh",
+        ),
         (condition("Ready"), "only the operator may write the conditions Ready and IdentityConflict"),
         (condition("IdentityConflict"), "only the operator may write the conditions Ready and IdentityConflict"),
     ] {
