@@ -11,7 +11,7 @@ use hatrack_ops::validated::Id;
 use hatrack_service::backoff::ExponentialBackoff;
 use hatrack_service::untrusted::clean;
 use serde_json::json;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::on;
 use crate::args::{Format, OpTarget, OrderOptions};
@@ -24,10 +24,13 @@ use crate::view::ops::{self, short};
 /// Time for a machine to answer again, as after a reboot.
 const PATIENCE: Duration = Duration::from_mins(15);
 
+/// A call by NATS takes longer only while its receiver says that the token is on its way, as by radio.
+const SLOW_CALL: Duration = Duration::from_secs(35);
+
 /// Makes the call, and follows the operation that it starts.
 pub async fn send(route: &mut Route, call: &Call, id: &Id, options: &OrderOptions, printer: &Printer) -> Result<Reply> {
     let sent = async {
-        match route.call(call).await? {
+        match deliver(route, call, id, printer).await? {
             Reply::Progress(Progress::Running) if !options.no_wait => {
                 wait(route, id, printer).await.map(Reply::Progress)
             }
@@ -38,6 +41,18 @@ pub async fn send(route: &mut Route, call: &Call, id: &Id, options: &OrderOption
     sent.await.with_context(|| {
         format!("no outcome of the request {}; if it has arrived, `hatrack op log` shows it", short(id))
     })
+}
+
+async fn deliver(route: &mut Route, call: &Call, id: &Id, printer: &Printer) -> Result<Reply> {
+    let is_by_nats = route.is_by_nats();
+    let mut reply = Box::pin(route.call(call));
+    if is_by_nats {
+        if let Ok(reply) = timeout(SLOW_CALL, &mut reply).await {
+            return reply;
+        }
+        printer.note(&format!("{} is on its way, for up to 10 minutes; Ctrl-C ends only the waiting", short(id)));
+    }
+    reply.await
 }
 
 async fn wait(route: &mut Route, id: &Id, printer: &Printer) -> Result<Progress> {

@@ -1,11 +1,13 @@
-//! hatrack-apply: takes orders from its socket and from NATS.
+//! hatrack-apply: takes orders from its socket, from NATS and from a bridge.
 
 mod audit;
 mod journal_file;
 mod machine;
 mod metrics;
+mod poll;
 
 use std::convert::Infallible;
+use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::Result;
@@ -16,13 +18,19 @@ use hatrack_ops::refusal::Reason;
 use hatrack_service::{endpoints, systemd};
 use hatrack_transport::nats::{Nats, Stream};
 use hatrack_transport::socket;
+use tokio::net::UnixListener;
 
 use self::machine::Machine;
+use crate::mesh;
 
-pub async fn run(config: Config) -> Result<Infallible> {
+pub async fn run(config: Config, mesh_socket: Option<&Path>) -> Result<Infallible> {
     let machine = Arc::new(Machine::open(config)?);
     let config = &machine.config;
     let listener = socket::listen(&config.apply.socket).await?;
+    let mesh_listener = match mesh_socket {
+        Some(path) => Some(socket::listen(path).await?),
+        None => None,
+    };
     // Whoever takes the port must not prevent a repair.
     match endpoints::listen(config.apply.listen).await {
         Ok(listener) => _ = tokio::spawn(endpoints::serve(listener, Arc::clone(&machine))),
@@ -33,8 +41,23 @@ pub async fn run(config: Config) -> Result<Infallible> {
     Ok(tokio::select! {
         never = machine.watch() => never,
         never = socket::serve(listener, async |call, user| answer(&machine, call, user == 0).await) => never,
+        never = serve_bridge(&machine, mesh_listener) => never,
         never = Nats::stay_connected(config, async |nats| session(&machine, nats).await) => never,
     })
+}
+
+async fn serve_bridge(machine: &Arc<Machine>, listener: Option<UnixListener>) -> Infallible {
+    let Some(listener) = listener else { return std::future::pending().await };
+    let answer = async |call, _| match call {
+        mesh::Call::Poll(cursor) => mesh::Reply::Update(Box::new(poll::answer(machine, &cursor).await)),
+        mesh::Call::Deliver(token) => match answer(machine, Call::Deliver(token), false).await {
+            Reply::Refused(refusal) => mesh::Reply::Refused(refusal),
+            reply => {
+                reply.progress().map_or_else(|why| mesh::Reply::Unanswered(why.to_string()), mesh::Reply::Progress)
+            }
+        },
+    };
+    socket::serve_with(listener, mesh::Reply::Refused, answer).await
 }
 
 async fn session(machine: &Arc<Machine>, nats: &Nats) -> Result<Infallible> {

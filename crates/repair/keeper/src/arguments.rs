@@ -4,7 +4,8 @@ use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand};
 use hatrack_ops::config;
-use hatrack_service::log;
+use hatrack_ops::validated::Name;
+use hatrack_service::{Period, log};
 
 /// Repair from outside Kubernetes, by signed orders
 #[derive(Debug, Parser)]
@@ -26,13 +27,38 @@ pub enum Command {
     /// Judge requests by the policy: sign them, or hold them for a person
     Keep,
     /// Check orders, write them into the journal and start their units
-    Apply,
+    Apply {
+        /// Also listen here for hatrack-mesh, which carries the calls of a bridge
+        #[arg(long, value_name = "FILE", env = "HATRACK_MESH_SOCKET")]
+        mesh_socket: Option<PathBuf>,
+    },
     /// Collect the journals of the machines in a git repository
     Ledger,
+    /// Stand in on NATS for machines behind a radio
+    Bridge(Bridge),
     /// Print what is wrong, a line each. Exit code 0: nothing, 1: something, 2: the check failed
     Check(Check),
     /// Copy standard input to standard output without the secrets in it
     Redact,
+}
+
+#[derive(Debug, Args)]
+pub struct Bridge {
+    /// The machines, as hatrack-mesh names them
+    #[arg(required = true, value_name = "MACHINE")]
+    pub machines: Vec<Name>,
+
+    /// Time between two reports of an idle machine, from 1s to 24h
+    #[arg(long, value_name = "TIME", default_value = "30m")]
+    pub period: Period,
+
+    /// Folder with the sockets of hatrack-mesh
+    #[arg(long, value_name = "DIR", default_value = "/run/hatrack-mesh")]
+    pub socket_dir: PathBuf,
+
+    /// Folder for the copies of the journals
+    #[arg(long, value_name = "DIR", default_value = "/var/lib/hatrack-bridge")]
+    pub state_dir: PathBuf,
 }
 
 #[derive(Debug, Args)]

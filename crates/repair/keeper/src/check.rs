@@ -2,7 +2,7 @@
 
 mod contract;
 mod ledger;
-mod machine;
+pub mod machine;
 
 use std::io::{self, Write};
 use std::path::Path;

@@ -1,19 +1,22 @@
-//! hatrack-keeper: repair from outside Kubernetes. Each of the first three commands is a service with a user of its own.
+//! hatrack-keeper: repair from outside Kubernetes. Each of the first four commands is a service with a user of its own.
 //!
 //! | command | does | has |
 //! |---|---|---|
 //! | [`keep`] | judges requests by the policy, and signs | a key, and no state |
 //! | [`apply`] | checks orders, records them and starts their units | the journal, and no key |
 //! | [`ledger`] | collects the journals in git | the repository |
+//! | [`bridge`] | stands in on NATS for machines behind a radio | copies of their journals, and no key |
 //! | [`check`] | validates contract, policy, ledger or machine | |
 
 mod agent;
 mod apply;
 mod arguments;
+mod bridge;
 mod check;
 mod git;
 mod keep;
 mod ledger;
+mod mesh;
 #[cfg(test)]
 mod reference;
 mod results;
@@ -44,9 +47,12 @@ fn run(Arguments { config, log, command }: Arguments) -> Result<ExitCode> {
     log.init();
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
         let never = match command {
-            Command::Apply => apply::run(settings::valid_config(&config)?).await?,
+            Command::Apply { mesh_socket } => {
+                apply::run(settings::valid_config(&config)?, mesh_socket.as_deref()).await?
+            }
             Command::Keep => keep::run(&settings::valid_config(&config)?).await?,
             Command::Ledger => ledger::run(&settings::valid_config(&config)?).await?,
+            Command::Bridge(options) => bridge::run(&settings::valid_config(&config)?, &options).await?,
             Command::Check(options) => return check::run(&config, &options).await,
             Command::Redact => return redact(),
         };

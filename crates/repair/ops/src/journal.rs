@@ -77,6 +77,16 @@ impl Journal {
         Ok((journal, length))
     }
 
+    /// Adds the next line to a copy of a journal.
+    pub fn append(&mut self, entry: Entry) -> Result<(), CorruptLine> {
+        if entry.line.prev.as_ref() != self.entries.last().map(|last| &last.hash) {
+            let why = "it does not follow the line before it".to_owned();
+            return Err(CorruptLine { number: self.entries.len() + 1, why });
+        }
+        self.push(entry);
+        Ok(())
+    }
+
     pub(crate) fn push(&mut self, entry: Entry) {
         let Line { time, running, .. } = entry.line;
         let index = self.entries.len();
@@ -175,7 +185,8 @@ impl Journal {
         self.failures >= FAILURES
     }
 
-    pub(crate) fn is_stopped(&self) -> bool {
+    /// Whether the last `Stopped` has no `Resumed` yet.
+    pub fn is_stopped(&self) -> bool {
         self.stopped
     }
 

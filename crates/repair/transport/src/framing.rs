@@ -36,6 +36,13 @@ pub(crate) fn parse<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
 
 /// Writes a call and reads its reply.
 pub async fn exchange(stream: &mut (impl AsyncBufRead + AsyncWrite + Unpin), call: &Call) -> Result<Reply> {
+    round_trip(stream, call).await
+}
+
+pub(crate) async fn round_trip<R: DeserializeOwned>(
+    stream: &mut (impl AsyncBufRead + AsyncWrite + Unpin),
+    call: &impl Serialize,
+) -> Result<R> {
     write(stream, call).await?;
     read(stream, MAX_REPLY).await?.context("the connection ended before the reply")
 }

@@ -28,6 +28,12 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// Time for the reply to a request or an order.
 const REPLY_TIME: Duration = Duration::from_secs(30);
 
+/// A receiver that is still busy with a token, as a bridge is with its radio, says so this often. [`REPLY_TIME`] then begins again.
+const INTERIM_INTERVAL: Duration = Duration::from_secs(20);
+
+/// Time for the reply in spite of interim ones. The token has expired by then.
+const LAST_REPLY_TIME: Duration = Duration::from_mins(12);
+
 /// Header with the inbox for the reply. JetStream uses a message's own reply subject for its acknowledgement.
 const REPLY_TO: &str = "Hatrack-Reply-To";
 
@@ -151,8 +157,19 @@ impl Nats {
         let mut headers = HeaderMap::new();
         headers.insert(REPLY_TO, inbox.as_str());
         self.store(stream, machine.as_str(), headers, token).await?;
-        let reply = timeout(REPLY_TIME, replies.next()).await.ok().flatten();
-        parse(&reply.context("the token waits in its queue, for up to 10 minutes")?.payload)
+        let began = Instant::now();
+        loop {
+            let reply = timeout(REPLY_TIME, replies.next()).await.ok().flatten();
+            match parse(&reply.context("the token waits in its queue, for up to 10 minutes")?.payload)? {
+                Reply::Unanswered(_) if began.elapsed() < LAST_REPLY_TIME => {}
+                reply => return Ok(reply),
+            }
+        }
+    }
+
+    /// Tells the operator what a machine behind a radio has reported. No stream keeps it.
+    pub async fn publish_report(&self, machine: &Name, report: &serde_json::Value) -> Result<()> {
+        Ok(self.client.publish(format!("ops.report.{}.{machine}", self.workspace), report.to_string().into()).await?)
     }
 
     /// Answers the questions for a machine.
@@ -178,12 +195,19 @@ impl Nats {
         answer: impl AsyncFn(String) -> Reply,
     ) -> Result<Infallible> {
         let take = async |message: &jetstream::Message| {
-            let reply = answer(String::from_utf8_lossy(&message.payload).trim().to_owned()).await;
+            let inbox = message.headers.as_ref().and_then(|headers| headers.get(REPLY_TO));
+            let inbox = inbox.map(async_nats::HeaderValue::as_str);
+            let mut answering = Box::pin(answer(String::from_utf8_lossy(&message.payload).trim().to_owned()));
+            let reply = loop {
+                match timeout(INTERIM_INTERVAL, &mut answering).await {
+                    Ok(reply) => break reply,
+                    Err(_) => self.reply(inbox, &Reply::Unanswered("the token is still on its way".to_owned())).await?,
+                }
+            };
             if matches!(reply, Reply::Unanswered(_)) {
                 return Ok(false);
             }
-            let inbox = message.headers.as_ref().and_then(|headers| headers.get(REPLY_TO));
-            self.reply(inbox.map(async_nats::HeaderValue::as_str), &reply).await.map(|()| true)
+            self.reply(inbox, &reply).await.map(|()| true)
         };
         self.consume(stream, Some(machine), take).await
     }

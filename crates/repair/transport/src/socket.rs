@@ -11,7 +11,9 @@ use anyhow::{Context, Result, ensure};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use hatrack_ops::protocol::{Call, Reply};
-use hatrack_ops::refusal::Reason;
+use hatrack_ops::refusal::{Reason, Refusal};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use tokio::io::BufReader;
 use tokio::net::{UnixListener, UnixStream};
 use tokio::time::{sleep, timeout};
@@ -28,8 +30,13 @@ const CALLER_TIME: Duration = Duration::from_secs(30);
 const REPLY_TIME: Duration = Duration::from_mins(2);
 
 pub async fn call(path: &Path, call: &Call) -> Result<Reply> {
-    let exchange = async { framing::exchange(&mut BufReader::new(UnixStream::connect(path).await?), call).await };
-    let reply = timeout(REPLY_TIME, exchange).await.unwrap_or_else(|late| Err(late.into()));
+    call_within(REPLY_TIME, path, call).await
+}
+
+/// [`call`] for other messages, with a time of their own.
+pub async fn call_within<R: DeserializeOwned>(time: Duration, path: &Path, call: &impl Serialize) -> Result<R> {
+    let exchange = async { framing::round_trip(&mut BufReader::new(UnixStream::connect(path).await?), call).await };
+    let reply = timeout(time, exchange).await.unwrap_or_else(|late| Err(late.into()));
     reply.with_context(|| format!("no answer on `{}`", path.display()))
 }
 
@@ -44,6 +51,15 @@ pub async fn listen(path: &Path) -> Result<UnixListener> {
 
 /// Answers calls. `answer` gets the caller's user id, and runs to its end even if the caller goes away.
 pub async fn serve(listener: UnixListener, answer: impl AsyncFn(Call, u32) -> Reply) -> Infallible {
+    serve_with(listener, Reply::Refused, answer).await
+}
+
+/// [`serve`] for other messages. `refuse` makes the reply to one that cannot be read.
+pub async fn serve_with<C: DeserializeOwned, R: Serialize>(
+    listener: UnixListener,
+    refuse: fn(Refusal) -> R,
+    answer: impl AsyncFn(C, u32) -> R,
+) -> Infallible {
     let mut connections = FuturesUnordered::new();
     let mut open: HashMap<u32, usize> = HashMap::new();
     loop {
@@ -56,7 +72,7 @@ pub async fn serve(listener: UnixListener, answer: impl AsyncFn(Call, u32) -> Re
                     let count = open.entry(user).or_default();
                     if *count < CONNECTIONS_OF_A_USER {
                         *count += 1;
-                        connections.push(handle_connection(stream, user, &answer));
+                        connections.push(handle_connection(stream, user, refuse, &answer));
                     }
                 }
                 Err(error) => {
@@ -69,13 +85,16 @@ pub async fn serve(listener: UnixListener, answer: impl AsyncFn(Call, u32) -> Re
 }
 
 /// Returns `user` when the connection has ended.
-async fn handle_connection(stream: UnixStream, user: u32, answer: &impl AsyncFn(Call, u32) -> Reply) -> u32 {
+async fn handle_connection<C: DeserializeOwned, R: Serialize>(
+    stream: UnixStream,
+    user: u32,
+    refuse: fn(Refusal) -> R,
+    answer: &impl AsyncFn(C, u32) -> R,
+) -> u32 {
     let mut stream = BufReader::new(stream);
     let reply = match timeout(CALLER_TIME, framing::read(&mut stream, MAX_CALL)).await {
         Ok(Ok(Some(call))) => answer(call, user).await,
-        Ok(Err(error)) => {
-            Reply::Refused(Reason::Malformed.refusal(error.to_string(), "use the `hatrack` of this machine"))
-        }
+        Ok(Err(error)) => refuse(Reason::Malformed.refusal(error.to_string(), "use the `hatrack` of this machine")),
         Ok(Ok(None)) | Err(_) => return user,
     };
     _ = timeout(CALLER_TIME, framing::write(&mut stream, &reply)).await;

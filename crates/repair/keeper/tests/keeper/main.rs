@@ -5,6 +5,7 @@
 mod checks;
 mod kubernetes;
 mod ledger;
+mod mesh;
 mod nats;
 mod operations;
 mod orders;

@@ -8,7 +8,7 @@ use crate::nats::pair;
 use crate::{SIGN_ALL, host};
 
 /// The subjects in a column of the table, for the rows that begin with one of `users`.
-fn documented(users: &[&str], column: usize, machine: &str) -> Vec<String> {
+pub fn documented(users: &[&str], column: usize, machine: &str) -> Vec<String> {
     let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/orders.md")).unwrap();
     let table = page.split("| user | publishes to | subscribes to |").nth(1).unwrap().split("\n\n").next().unwrap();
     let rows = table.lines().filter(|row| users.iter().any(|user| row.starts_with(&format!("| {user}"))));

@@ -131,6 +131,25 @@ impl Nats {
         self.store(Stream::Audit, machine.as_str(), HeaderMap::new(), &entry.text).await.map(drop)
     }
 
+    /// The lines of a machine in the stream, the oldest first, up to about `limit` bytes. Other messages are left out.
+    pub async fn audited_lines(&self, machine: &Name, limit: usize) -> Result<Vec<Entry>> {
+        let (name, subject) = (self.name(Stream::Audit), self.subject(Stream::Audit, machine.as_str()));
+        let read = async {
+            let stream = self.jetstream.get_stream_no_info(&name).await?;
+            let (mut lines, mut size, mut next) = (Vec::new(), 0, 1);
+            while size < limit {
+                let message = match stream.get_first_raw_message_by_subject(&subject, next).await {
+                    Err(error) if error.kind() == LastRawMessageErrorKind::NoMessageFound => break,
+                    message => message?,
+                };
+                (size, next) = (size + message.payload.len() + 1, message.sequence.saturating_add(1));
+                lines.extend(Entry::parse(&message.payload));
+            }
+            Ok(lines)
+        };
+        self.explained(read).await.with_context(|| format!("failed to read the stream {name}"))
+    }
+
     /// The machines of which the stream has lines, in the order of their names.
     pub async fn audited_machines(&self) -> Result<Vec<Name>> {
         let subjects = async {
