@@ -32,6 +32,8 @@ def start(config: Config, passphrase: str) -> None:
         ) from error
     # TCP would agree on packets that a modem behind it cannot send. The file cannot turn this off.
     RNS.Reticulum.LINK_MTU_DISCOVERY = False
+    # With a low `bitrate`, rns would unset the MTU, and then fail at each frame of KISS.
+    RNS.Interfaces.TCPInterface.TCPClientInterface.AUTOCONFIGURE_MTU = False
     RNS.Reticulum(str(folder), loglevel=RNS.LOG_NOTICE, logdest=lambda line: logging.warning("rns: %r", line))
 
 

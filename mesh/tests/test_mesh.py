@@ -143,6 +143,15 @@ class Mesh(unittest.TestCase):
             self.start(name, f"type = 'SerialInterface'\nport = '{os.ttyname(port)}'")
         self.assert_carried(noise(1500))
 
+    def test_slow_modem_behind_tcp_carries_calls(self) -> None:
+        modem = self.enterContext(socket.create_server(("127.0.0.1", self.port)))
+        modem.settimeout(PATIENCE)
+        for name in ["shed", "bridge"]:
+            self.start(name, f"{self.client}\nkiss_framing = true\nbitrate = 1200")
+        for near, far in itertools.permutations([self.enterContext(modem.accept()[0]) for _ in range(2)]):
+            self.addCleanup(self.enterContext(subprocess.Popen(["cat"], stdin=near, stdout=far)).kill)
+        self.assert_carried(noise(1500))
+
     def test_stranger_without_the_passphrase_gets_no_link(self) -> None:
         self.start("shed", self.server)
         stranger = self.start("bridge", self.client, "another passphrase altogether")
