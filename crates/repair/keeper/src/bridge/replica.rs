@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use hatrack_ops::line::Event;
 use hatrack_ops::protocol::{PAGE, Progress, Query, Reply, Status};
 use hatrack_ops::refusal::Reason;
 use hatrack_ops::token;
@@ -99,7 +100,13 @@ impl Replica {
             Err(refusal) => return Some(Reply::Refused(refusal)),
         };
         let journal = self.copy.journal();
-        if journal.runs().iter().any(|run| run.order.proof.as_ref().is_some_and(|proof| proof.token == token)) {
+        let is_taken = journal.entries().iter().any(|entry| match &entry.line.event {
+            Event::Started { order, .. } | Event::Held(order) | Event::Dismissed(order) => {
+                order.proof.as_ref().is_some_and(|proof| proof.token == token)
+            }
+            _ => false,
+        });
+        if is_taken {
             Some(Reply::Progress(journal.progress(&claims.jti)))
         } else if claims.is_valid_at(now) {
             None
