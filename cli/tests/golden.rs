@@ -20,6 +20,7 @@ mod golden {
     mod machines;
     mod manifests;
     pub mod mcp;
+    mod mesh;
     mod named_node;
     mod nodes;
     mod person;

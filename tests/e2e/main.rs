@@ -24,6 +24,7 @@ mod files;
 mod health;
 mod history;
 mod logs;
+mod mesh;
 mod monitoring {
     mod receivers;
     mod relay;

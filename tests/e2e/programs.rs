@@ -54,7 +54,7 @@ pub fn agent(folder: &Path, name: &str, root: &Path, kubeconfig: &Path, bus: &st
     start("hatrack-agent", folder, &text)
 }
 
-fn start(package: &str, folder: &Path, configuration: &str) -> Program {
+pub fn start(package: &str, folder: &Path, configuration: &str) -> Program {
     let file = folder.join(format!("{package}.toml"));
     std::fs::write(&file, configuration).unwrap();
     let mut command = Command::new(program(package).unwrap());

@@ -134,7 +134,7 @@ fn trouble_with(node: &ClusterNode, devices: impl Fn(&Condition) -> String) -> S
     match (Readiness::of(node), mesh(node)) {
         (Readiness::Mesh, Some(report)) => troubles.extend(report.findings.as_deref().map(clean)),
         (Readiness::Unknown, Some(report)) => {
-            troubles.push(format!("no report by radio since {:.0}", report.heard_at.0))
+            troubles.push(format!("no report by radio since {:.0}", report.heard_at.0));
         }
         _ => {}
     }
