@@ -62,6 +62,7 @@
           hatrack-install
           hatrack-keeper
           hatrack-lend
+          hatrack-mesh
           hatrack-new
           hatrack-notify
           hatrack-operator

@@ -81,6 +81,10 @@ rec {
           inherit (host.config.hatrack.cluster) founder network;
           builds = host.config.hatrack.society.builds.shared;
           enablesRuns = host.config.hatrack.society.runs.enable;
+          mesh = {
+            inherit (host.config.hatrack.mesh) enable machines publicKey;
+            inherit (host.config.hatrack.ops) workspace;
+          };
           runsAgents = with host.config.hatrack.society.agents; enable && workloads;
           stores = with host.config.hatrack; k3s.enable && longhorn.enable && longhorn.storage;
           serves = with host.config.hatrack.k3s; enable && role == "server";

@@ -1,10 +1,16 @@
 # What the modules of monitoring share: the hosts, the one that monitors them, and addresses.
 { config, lib }:
+let
+  all = lib.attrValues config.hatrack.cluster.hosts;
+  # It cannot be scraped, and would always count as down.
+  hasOnlyRadio =
+    host:
+    host.address or null == null
+    && lib.any (bridge: lib.elem host.name bridge.mesh.machines or [ ]) all;
+in
 rec {
   own = config.hatrack.host // import ./monitoring-facts.nix config;
-  peers = lib.filter (host: host.name or own.name != own.name) (
-    lib.attrValues config.hatrack.cluster.hosts
-  );
+  peers = lib.filter (host: host.name or own.name != own.name && !hasOnlyRadio host) all;
   hosts = lib.sortOn (host: host.name) ([ own ] ++ peers);
 
   monitors = lib.filter (host: host.monitors or false) hosts;

@@ -25,6 +25,7 @@ let
     lending = ./computers/lending.nix;
     longhorn = ./kubernetes/longhorn.nix;
     manifests = ./kubernetes/manifests.nix;
+    mesh = ./repair/mesh.nix;
     monitoring = ./monitoring/monitoring.nix;
     nvidia = ./hardware/nvidia.nix;
     operations = ./repair/operations.nix;

@@ -65,6 +65,7 @@ final: _prev: {
 
   hatrack-init = final.callPackage ./init.nix { };
   hatrack-install = final.callPackage ./install.nix { };
+  hatrack-mesh = final.callPackage ./mesh.nix { };
   hatrack-new = final.callPackage ./new.nix { };
   hatrack-sandbox = final.callPackage ./sandbox.nix { };
 }

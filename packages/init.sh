@@ -158,7 +158,7 @@ for name in "${names[@]}"; do
   fi
   [ -z "${host_with[$key]-}" ] ||
     fail "hosts/${host_with[$key]} and hosts/$name have the same key, so each could read the secrets of the other" \
-      "in the folder that is the copy, delete host.age, host.pub, secrets.yaml, keeper.pub and facter.json, and run this again; if that machine is installed, install it again. Nothing was written"
+      "in the folder that is the copy, delete host.age, host.pub, secrets.yaml, keeper.pub, mesh.pub and facter.json, and run this again; if that machine is installed, install it again. Nothing was written"
   host_with[$key]=$name
 done
 
@@ -189,6 +189,34 @@ keeper_key() {
   say "created $public and its private key"
 }
 
+has_radio() { jq --exit-status --arg name "$1" '.[$name].names | index(["mesh-identity"])' <<<"$hosts" >/dev/null; }
+
+# public_half ALGORITHM KEY: both in hexadecimal. The algorithm is the last byte of its OID in RFC 8410, which also has the prefix.
+public_half() {
+  basenc --decode --base16 <<<"302E020100300506032B65${1}04220420${2^^}" | openssl pkey -inform DER -pubout -outform DER |
+    tail --bytes 32 | od --address-radix n --format x1 | tr --delete ' \n'
+}
+
+# An identity of Reticulum is a key of X25519 and one of Ed25519.
+mesh_public_key() { public_half 6E "${1:0:64}" && public_half 70 "${1:64}" && echo; }
+
+# mesh_identity HOST: adds an identity to the secrets in $work/new unless they have one, and writes its public half. Unlike a keeper's key,
+# it outlasts the loss of that file: a new one would have to be carried to the machine.
+mesh_identity() {
+  local identity public=hosts/$1/mesh.pub
+  identity=$(jq --raw-output '."mesh-identity" // ""' "$work/new")
+  if [ -z "$identity" ]; then
+    identity=$(random_token && random_token)
+    printf %s "$identity" | jq --rawfile value /dev/stdin '."mesh-identity" = $value' "$work/new" >"$work/with-key"
+    mv "$work/with-key" "$work/new"
+    say "created $public and its private key"
+  fi
+  [[ $identity =~ ^[0-9a-f]{128}$ ]] ||
+    fail "mesh-identity of $1 is not 128 hexadecimal digits" "remove it with \`sops edit hosts/$1/secrets.yaml\`, and run this again"
+  mesh_public_key "$identity" >"$work/public"
+  cmp --silent "$work/public" "$public" || cp "$work/public" "$public"
+}
+
 # Prints the secrets of monitoring that a host reads from sops: the name, and what the owner must enter, unless this script makes it.
 monitoring_secrets() {
   jq --raw-output --arg name "$1" '.[$name].monitoring // {} | to_entries[] | select(.value.file == null) | "\(.key) \(.value.asked // "")"' <<<"$hosts"
@@ -200,6 +228,8 @@ for name in "${names[@]}"; do
       "set its hatrack.secrets.file to hosts/$name/secrets.yaml, or name a file for each secret in the options of hatrack.monitoring"
   ! has_keeper "$name" || [ "$(file_of "$name")" = own ] ||
     fail "$name has a keeper, whose key no other host may read" "set its hatrack.secrets.file to hosts/$name/secrets.yaml, or set hatrack.ops.keeper.keyFile"
+  ! has_radio "$name" || [ "$(file_of "$name")" = own ] ||
+    fail "$name has a radio, whose identity no other host may read" "set its hatrack.secrets.file to hosts/$name/secrets.yaml, or set hatrack.mesh.identityFile"
 done
 
 random_token() { head --bytes 32 /dev/urandom | od --address-radix n --format x1 | tr --delete ' \n'; }
@@ -264,7 +294,7 @@ if [ ! -f hosts/secrets.yaml ]; then
   touch "$work/found"
   jq --slurp --rawfile token "$work/token" --rawfile agent "$work/agent-token" --rawfile adb "$work/adb" '
     {"k3s-token": $token, "k3s-agent-token": $agent, "adb-key": $adb} as $made
-    | (add // {} | with_entries(select(.key | in($made)))) as $found
+    | (add // {} | with_entries(select(.key | in($made) or . == "mesh-passphrase"))) as $found
     | ($made | if $found | has("k3s-token") then del(."k3s-agent-token") else . end) + $found
     ' "$work/found" | encrypt hosts/secrets.yaml "$everything_for" json yaml
   say "created hosts/secrets.yaml with the two join tokens and the adb key that phones will trust; no host can read this file"
@@ -276,6 +306,11 @@ if jq --exit-status 'has("k3s-token") and (has("k3s-agent-token") | not)' "$work
   jq '."k3s-token"' "$work/all" | sops set --value-stdin hosts/secrets.yaml '["k3s-agent-token"]'
   decrypt hosts/secrets.yaml >"$work/all"
   say "added k3s-agent-token to hosts/secrets.yaml; it is the same as k3s-token until you rotate it"
+fi
+if jq --exit-status --argjson hosts "$hosts" 'any($hosts[].names[]; . == "mesh-passphrase") and (has("mesh-passphrase") | not)' "$work/all" >/dev/null; then
+  random_token | jq --raw-input . | sops set --value-stdin hosts/secrets.yaml '["mesh-passphrase"]'
+  decrypt hosts/secrets.yaml >"$work/all"
+  say "added mesh-passphrase to hosts/secrets.yaml"
 fi
 
 # The file of a host has the secrets of hosts/secrets.yaml that it needs, and its own, such as an enrollment token.
@@ -289,6 +324,7 @@ for name in "${names[@]}"; do
       + ($all | with_entries(select(.key as $key | $hosts[$name].names | index([$key]))))
     ' "$work/all" "$work/own" >"$work/new"
   if has_keeper "$name"; then keeper_key "$name"; fi
+  if has_radio "$name"; then mesh_identity "$name"; fi
   complete_monitoring "$name"
   # A host without secrets gets its file too, for a token that `sops set` adds later.
   if [ -f "$file" ] && jq --slurp --exit-status '.[0] == .[1]' "$work/own" "$work/new" >/dev/null; then continue; fi

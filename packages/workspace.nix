@@ -31,6 +31,7 @@ let
       ../flake.nix
       ../hosts
       ../lib
+      ../mesh
       ../modules
       ../packages
       ../template

@@ -90,6 +90,7 @@ hosts
     hatrack-install
     hatrack-keeper
     hatrack-lend
+    hatrack-mesh
     hatrack-new
     hatrack-notify
     hatrack-operator

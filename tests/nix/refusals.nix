@@ -832,6 +832,66 @@ let
       hatrack.ops.keeper.machines = [ "founder" ];
       __words = "hatrack.ops.keeper.machines of subject are reached only by NATS";
     };
+    "a radio that is off".worker = {
+      imports = [ (import ./mesh.nix).shed ];
+      hatrack.mesh.enable = lib.mkForce false;
+      __words = "set hatrack.mesh.enable";
+    };
+    "a radio without an interface".worker = {
+      imports = [ (import ./mesh.nix).shed ];
+      hatrack.mesh.interfaces = lib.mkForce { };
+      __words = "needs at least one interface";
+    };
+    "a radio that multicasts".worker = {
+      imports = [ (import ./mesh.nix).shed ];
+      hatrack.mesh.interfaces.lan.type = "AutoInterface";
+      __words = "each needs one of the types";
+    };
+    "a radio with its passphrase in the store".worker = {
+      imports = [ (import ./mesh.nix).shed ];
+      hatrack.mesh.interfaces.lora.passphrase = "secret";
+      __words = "sets `passphrase` or `enabled`";
+    };
+    "a radio without a passphrase".worker = {
+      imports = [ (import ./mesh.nix).shed ];
+      hatrack.mesh.passphraseFile = lib.mkForce null;
+      __words = "lacks mesh-passphrase";
+    };
+    "a radio without a bridge".worker = {
+      imports = [ (import ./mesh.nix).shed ];
+      hatrack.mesh.bridge = lib.mkForce null;
+      __words = "must be a bridge, or behind exactly one";
+    };
+    "a radio beside NATS".worker = {
+      imports = [ (import ./mesh.nix).shed ];
+      hatrack.ops.nats.url = "nats://10.0.0.1:4222";
+      __words = "would both answer for it";
+    };
+    "a radio bridge without NATS".worker = {
+      imports = [ (import ./mesh.nix).bridge ];
+      hatrack.ops.nats.url = lib.mkForce null;
+      __words = "takes its orders from NATS";
+    };
+    "a radio bridge that names a machine twice".worker = {
+      imports = [ (import ./mesh.nix).bridge ];
+      hatrack.mesh.machines = [ "shed" ];
+      __words = "other hosts, each once";
+    };
+    "a radio bridge to a host without one".worker = {
+      imports = [ (import ./mesh.nix).bridge ];
+      hatrack.mesh.machines = [ "founder" ];
+      __words = "knows no mesh key of founder";
+    };
+    "a radio bridge to another workspace".worker = {
+      imports = [ (import ./mesh.nix).bridge ];
+      hatrack.cluster.hosts.founder.mesh = lib.mkForce {
+        enable = true;
+        machines = [ ];
+        workspace = "other";
+      };
+      hatrack.mesh.machines = [ "founder" ];
+      __words = "share a radio, but no workspace";
+    };
     "two writers of the ledger".worker = {
       hatrack.ops.ledger.enable = true;
       hatrack.cluster.hosts.founder.writesLedger = lib.mkForce true;
@@ -1419,6 +1479,36 @@ let
     ++ refuses peers.servicePorts.type.nestedTypes.elemType 22
     ++ refuses lending.port.type 443;
 
+  # A machine behind the founder's radio.
+  radios =
+    let
+      hosts = self.lib.mkCluster {
+        modules = [
+          (sound true)
+          { hatrack.mesh.enable = true; }
+        ];
+        hosts = {
+          founder = founder // {
+            modules = founder.modules ++ [ { hatrack.mesh.machines = [ "shed" ]; } ];
+          };
+          shed = {
+            class = "phone-orchestrator";
+            system = "x86_64-linux";
+          };
+        };
+      };
+      inherit (hosts.founder) config;
+    in
+    lib.optional (
+      hosts.shed.config.hatrack.mesh.bridge != "founder"
+    ) "a machine does not find its bridge"
+    ++ lib.optional (
+      (import ../../lib/monitoring.nix { inherit config lib; }).peers != [ ]
+    ) "a machine with only a radio is monitored"
+    ++ lib.optional (
+      !lib.any (lib.hasInfix "ignores the reports of shed") config.warnings
+    ) "an operator ignores reports without a warning";
+
   # Tests the type of IP addresses.
   address = subject.options.hatrack.host.address.type;
   addresses =
@@ -1453,6 +1543,7 @@ in
     ++ tokens
     ++ reports
     ++ openNats
+    ++ radios
     ++ monitors
     ++ reporters
     ++ entries

@@ -89,3 +89,10 @@ inFolder "repair" (
     "ops.json" = builtins.toJSON writer.hatrack.ops.settings;
   }
 )
+// lib.concatMapAttrs (
+  name: module:
+  inFolder "mesh-${name}" (
+    units "hatrack-(apply|bridge|mesh).service"
+      (extended "phones-1" { hatrack = removeAttrs module.hatrack [ "host" ]; }).config
+  )
+) (import ./mesh.nix)

@@ -233,6 +233,14 @@ let
         { hatrack.society.agents.enable = true; }
       ];
       pi-4.pi-ai-hat = [ raspberry-pi-4 ];
+      mesh-bridge.worker = [
+        layouts.single-disk
+        (import ./mesh.nix).bridge
+      ];
+      mesh-shed.pi-ai-hat = [
+        raspberry-pi-5
+        (import ./mesh.nix).shed
+      ];
       pi-5-in-kubernetes.pi-ai-hat = [
         raspberry-pi-5
         (hailo "10h" "5.1.0")
