@@ -15,6 +15,7 @@ mod history;
 mod lending;
 mod load;
 mod machine;
+mod mesh;
 mod operator;
 mod peer;
 mod phones;
@@ -93,6 +94,8 @@ enum Topic {
     Lending,
     /// From `hatrack op ask` to the start of the unit, and orders per second; needs root
     Repair,
+    /// Airtime of a machine behind a simulated radio, and its orders with 10 % loss; needs root
+    Mesh,
     /// Start and memory of the operator
     Operator,
     /// Every request that 1, 100 and 10,000 bindings cause
@@ -146,6 +149,7 @@ async fn measure(table: &mut Table, topic: Topic) -> Result<()> {
         Topic::Builds => builds::measure(table).await,
         Topic::Lending => lending::measure(table).await,
         Topic::Repair => repair::measure(table).await,
+        Topic::Mesh => mesh::measure(table).await,
         Topic::Operator => operator::measure(table, &*plane().await?).await,
         Topic::Writes => writes::measure(&ControlPlane::private(Options::default()).await?).await,
         Topic::Peer => {
