@@ -37,6 +37,9 @@ const LAST_REPLY_TIME: Duration = Duration::from_mins(12);
 /// Header with the inbox for the reply. JetStream uses a message's own reply subject for its acknowledgement.
 const REPLY_TO: &str = "Hatrack-Reply-To";
 
+/// Header with which a sender asks for interim replies. Released programs take the first reply for the last.
+const INTERIM: &str = "Hatrack-Interim";
+
 const PERMISSIONS: &str = "docs/orders.md lists the permissions that a user needs";
 
 /// Questions that are answered at the same time.
@@ -156,6 +159,7 @@ impl Nats {
         let mut replies = self.client.subscribe(inbox.clone()).await?;
         let mut headers = HeaderMap::new();
         headers.insert(REPLY_TO, inbox.as_str());
+        headers.insert(INTERIM, "true");
         self.store(stream, machine.as_str(), headers, token).await?;
         let began = Instant::now();
         loop {
@@ -195,13 +199,15 @@ impl Nats {
         answer: impl AsyncFn(String) -> Reply,
     ) -> Result<Infallible> {
         let take = async |message: &jetstream::Message| {
-            let inbox = message.headers.as_ref().and_then(|headers| headers.get(REPLY_TO));
-            let inbox = inbox.map(async_nats::HeaderValue::as_str);
+            let header = |name| message.headers.as_ref()?.get(name).map(async_nats::HeaderValue::as_str);
+            let (inbox, interim) = (header(REPLY_TO), header(INTERIM).and(header(REPLY_TO)));
             let mut answering = Box::pin(answer(String::from_utf8_lossy(&message.payload).trim().to_owned()));
             let reply = loop {
                 match timeout(INTERIM_INTERVAL, &mut answering).await {
                     Ok(reply) => break reply,
-                    Err(_) => self.reply(inbox, &Reply::Unanswered("the token is still on its way".to_owned())).await?,
+                    Err(_) => {
+                        self.reply(interim, &Reply::Unanswered("the token is still on its way".to_owned())).await?
+                    }
                 }
             };
             if matches!(reply, Reply::Unanswered(_)) {

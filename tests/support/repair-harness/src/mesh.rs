@@ -23,7 +23,8 @@ impl Mesh {
         for name in ["keeper", "ada"] {
             shed.configure(&format!("signers.{name}.key = '{}'", control.public_key(name)));
         }
-        let environment = Command::new(format!("{REPOSITORY}/mesh/tests/environment")).output().unwrap();
+        let mut python = Command::new(format!("{REPOSITORY}/tests/support/python"));
+        let environment = python.arg(format!("{REPOSITORY}/mesh/tests/requirements.txt")).output().unwrap();
         assert!(environment.status.success(), "{}", String::from_utf8_lossy(&environment.stderr));
         // Python may lie where only root can look.
         let script = format!(
