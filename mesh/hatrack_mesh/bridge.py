@@ -92,7 +92,10 @@ def serve(path: Path, client: Client) -> None:
 
     def answer(connection: socket.socket) -> bytes:
         try:
-            return client.call(messages.read(connection, messages.MAX_CALL))
+            line = messages.read(connection, messages.MAX_CALL)
+            # This fails if the caller has given up meanwhile, whose order may have expired.
+            connection.send(b"")
+            return client.call(line)
         except OSError as error:
             return messages.unanswered(str(error))
 

@@ -1,6 +1,7 @@
 """Calls and replies: lines on a socket, and compressed on a link."""
 
 import json
+import logging
 import socket
 import zlib
 
@@ -51,6 +52,7 @@ def limit_transfers(link: RNS.Link, limit: int) -> None:
 
     def check(resource: RNS.Resource) -> None:
         if link.get_remote_identity() is None or resource.split or max(resource.size, resource.total_size) > limit:
+            logging.warning("refused a transfer of %d bytes", resource.total_size)
             link.teardown()
 
     link.set_resource_started_callback(check)

@@ -1,9 +1,11 @@
 """Starts Reticulum with the listed interfaces and nothing else."""
 
 import fcntl
+import functools
 import logging
 import os
 import shutil
+import time
 
 import RNS
 
@@ -34,7 +36,17 @@ def start(config: Config, passphrase: str) -> None:
     RNS.Reticulum.LINK_MTU_DISCOVERY = False
     # With a low `bitrate`, rns would unset the MTU, and then fail at each frame of KISS.
     RNS.Interfaces.TCPInterface.TCPClientInterface.AUTOCONFIGURE_MTU = False
-    RNS.Reticulum(str(folder), loglevel=RNS.LOG_NOTICE, logdest=lambda line: logging.warning("rns: %r", line))
+    RNS.Reticulum(str(folder), loglevel=RNS.LOG_NOTICE, logdest=_log)
+
+
+def _log(line: str) -> None:
+    _log_once(line.partition("] ")[2], time.monotonic() // 3600)
+
+
+@functools.lru_cache
+def _log_once(text: str, _hour: float) -> None:
+    """rns reports a missing radio every 5 s."""
+    logging.warning("rns: %r", text)
 
 
 def identity(private_key: bytes) -> RNS.Identity:
@@ -42,7 +54,7 @@ def identity(private_key: bytes) -> RNS.Identity:
 
 
 def peer(public_key: bytes) -> RNS.Identity:
-    """Keys are pinned, so no airtime goes into announces."""
+    """Keys are pinned, so a machine announces itself only when rns asks for a path, after a failed link."""
     known = RNS.Identity(create_keys=False)
     known.load_public_key(public_key)
     return known

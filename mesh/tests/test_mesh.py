@@ -5,6 +5,7 @@ import itertools
 import json
 import os
 import random
+import signal
 import socket
 import socketserver
 import subprocess
@@ -55,6 +56,15 @@ def until(is_so: Callable[[], object]) -> None:
 
 def sockets(*tables: str) -> list[list[str]]:
     return [row.split() for table in tables for row in Path(f"/proc/net/{table}").read_text().splitlines()[1:]]
+
+
+def rnode(host: int, other_host: int) -> None:
+    """Stands in for the firmware: it tells that it is there and its version, confirms settings, and passes data on."""
+    answers, rest = {0x08: b"\x08\x46", 0x50: b"\x50\x01\x50"}, b""
+    while True:
+        *frames, rest = (rest + os.read(host, 4096)).split(b"\xc0")
+        for frame in filter(None, frames):
+            os.write(host if frame[0] else other_host, b"\xc0" + answers.get(frame[0], frame) + b"\xc0")
 
 
 class Mesh(unittest.TestCase):
@@ -143,6 +153,29 @@ class Mesh(unittest.TestCase):
             self.start(name, f"type = 'SerialInterface'\nport = '{os.ttyname(port)}'")
         self.assert_carried(noise(1500))
 
+    def test_rnodes_carry_calls_also_if_plugged_in_later(self) -> None:
+        settings = "frequency = 868100000\nbandwidth = 125000\ntxpower = 7\nspreadingfactor = 7\ncodingrate = 5"
+        ends = [os.openpty(), os.openpty()]
+        for name, (near, port), (far, _) in zip(["shed", "bridge"], ends, reversed(ends), strict=True):
+            link = self.folder / f"{name}.tty"
+            self.start(name, f"type = 'RNodeInterface'\nport = '{link}'\nairtime_limit_long = 1\n{settings}")
+            tty.setraw(port)
+            threading.Thread(target=rnode, args=[near, far], daemon=True).start()
+            link.symlink_to(os.ttyname(port))
+        self.assert_carried(noise(1500))
+
+    def test_call_of_a_caller_that_has_gone_is_not_sent(self) -> None:
+        self.start("shed", self.server)
+        bridge = self.start("bridge", self.client)
+        bridge.send_signal(signal.SIGSTOP)
+        os.waitpid(bridge.pid, os.WUNTRACED)
+        with socket.socket(socket.AF_UNIX) as connection:
+            connection.connect(str(self.folder / "bridge/shed.sock"))
+            connection.sendall(b"late\n")
+        bridge.send_signal(signal.SIGCONT)
+        self.assert_carried(b"hello\n")
+        self.assertEqual(set(self.received), {b"hello\n"})
+
     def test_slow_modem_behind_tcp_carries_calls(self) -> None:
         modem = self.enterContext(socket.create_server(("127.0.0.1", self.port)))
         modem.settimeout(PATIENCE)
@@ -182,7 +215,7 @@ class Mesh(unittest.TestCase):
         unlimited = "from hatrack_mesh import __main__, messages; messages.MAX_CALL = 1 << 20; __main__.main()"
         self.start("bridge", self.client, program=[sys.executable, "-c", unlimited])
         self.assert_carried(b"hello\n")
-        until(lambda: b"has not replied" in self.call(noise(64 << 10)))
+        until(lambda: b"has not replied" in self.call(noise(64 << 10)) and "refused a transfer" in self.log("shed"))
         self.assertNotIn("at most", self.log("shed"), "the transfer ends before it is complete")
         until(lambda: b"at most 32768 bytes" in self.call(b"a" * 500_000 + b"\n"))
         self.assertEqual(max(map(len, self.received)), messages.MAX_CALL)

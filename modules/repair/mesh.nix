@@ -272,7 +272,7 @@ in
             ];
             # rns limits neither a frame on TCP nor what it decompresses.
             MemoryMax = "256M";
-            # rns ends the process if it cannot open an interface.
+            # rns ends the process if it cannot open an interface, except for an RNode.
             Restart = "always";
             RestartSec = 5;
             RuntimeDirectory = "hatrack-mesh";

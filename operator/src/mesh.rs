@@ -13,6 +13,7 @@ use hatrack_api::{ClusterNode, GROUP, VERSION};
 use hatrack_client::Decoded;
 use hatrack_service::log::FailureLog;
 use hatrack_service::untrusted::clean_to;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::Api;
 use kube::api::Patch;
 use serde_json::json;
@@ -38,13 +39,15 @@ pub struct ReportWriter {
     /// The subjects, without the name of the machine.
     prefix: String,
     written: HashMap<String, Instant>,
+    /// By node, the last time that its bridge has named, and the one that stands for it.
+    heard: HashMap<String, (Time, Time)>,
 }
 
 impl ReportWriter {
     /// `None` unless the configuration asks for reports.
     pub fn new(context: &Context) -> Option<Self> {
         let prefix = format!("ops.report.{}.", context.config.nats.mesh_workspace.as_ref()?);
-        Some(Self { context: context.clone(), prefix, written: HashMap::new() })
+        Some(Self { context: context.clone(), prefix, written: HashMap::new(), heard: HashMap::new() })
     }
 
     /// Runs until it is aborted.
@@ -82,12 +85,15 @@ impl ReportWriter {
     async fn write(&mut self, name: &str, payload: &[u8]) -> Result<()> {
         ensure!(payload.len() <= MAX_SIZE, "the report has more than {MAX_SIZE} bytes");
         let mut report: MeshReport = serde_json::from_slice(payload).context("failed to parse the report")?;
-        // A time in the future would keep a silent machine heard.
-        report.heard_at.0 = report.heard_at.0.min(now().wall);
         let world = self.context.cache.world();
         let node = world.node(name).filter(|node| node.is_registered());
         let node = &node.context("it has no ClusterNode: apply the one of `nix build .#nodes`")?.node;
         ensure!(node.spec.revoked != Some(true), "it is revoked");
+        // A time in the future would keep a silent machine heard, also if each repetition counted as of now.
+        let known = self.heard.remove(name).filter(|(named, _)| *named == report.heard_at);
+        let times = known.unwrap_or_else(|| (report.heard_at.clone(), Time(report.heard_at.0.min(now().wall))));
+        report.heard_at = times.1.clone();
+        self.heard.insert(name.to_owned(), times);
         self.written.retain(|_, at| at.elapsed() < WRITE_INTERVAL);
         if self.written.contains_key(name)
             || node.status.as_ref().and_then(|status| status.mesh.as_ref()) == Some(&report)

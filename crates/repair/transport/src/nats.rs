@@ -29,7 +29,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const REPLY_TIME: Duration = Duration::from_secs(30);
 
 /// A receiver that is still busy with a token, as a bridge is with its radio, says so this often. [`REPLY_TIME`] then begins again.
-const INTERIM_INTERVAL: Duration = Duration::from_secs(20);
+const INTERIM_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Time for the reply in spite of interim ones. The token has expired by then.
 const LAST_REPLY_TIME: Duration = Duration::from_mins(12);
@@ -203,15 +203,16 @@ impl Nats {
             let (inbox, interim) = (header(REPLY_TO), header(INTERIM).and(header(REPLY_TO)));
             let mut answering = Box::pin(answer(String::from_utf8_lossy(&message.payload).trim().to_owned()));
             let reply = loop {
-                match timeout(INTERIM_INTERVAL, &mut answering).await {
-                    Ok(reply) => break reply,
-                    Err(_) => {
-                        self.reply(interim, &Reply::Unanswered("the token is still on its way".to_owned())).await?
-                    }
+                if let Ok(reply) = timeout(INTERIM_INTERVAL, &mut answering).await {
+                    break reply;
                 }
+                // Otherwise NATS would give the token to another receiver too.
+                message.ack_with(jetstream::AckKind::Progress).await.map_err(|error| anyhow!(error))?;
+                self.reply(interim, &Reply::Unanswered("the token is still on its way".to_owned())).await?;
             };
             if matches!(reply, Reply::Unanswered(_)) {
-                return Ok(false);
+                // The receiver of an order is there, and gets it again. A keeper says this of a machine that is away.
+                return self.reply(interim.filter(|_| matches!(stream, Stream::Orders)), &reply).await.map(|()| false);
             }
             self.reply(inbox, &reply).await.map(|()| true)
         };

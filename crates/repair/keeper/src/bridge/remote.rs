@@ -13,7 +13,7 @@ use hatrack_service::untrusted::clean_to;
 use hatrack_transport::socket;
 use jiff::Timestamp;
 use tokio::sync::{Mutex, Notify, watch};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::journal_copy::JournalCopy;
 use super::replica::Replica;
@@ -26,7 +26,7 @@ const CALL_TIME: Duration = Duration::from_mins(8);
 /// The first pause after a failure. It doubles, so that a silent machine soon costs less airtime than one that answers.
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
 
-/// Longest pause while an operation runs or a token waits.
+/// Longest pause while a token waits, and the first while an operation runs. That grows with the operation, to save airtime.
 const BUSY_PERIOD: Duration = Duration::from_mins(1);
 
 /// Time that [`Query::Outcome`] waits.
@@ -63,8 +63,9 @@ impl<'a> Remote<'a> {
     pub async fn poll_regularly(&self) -> Infallible {
         _ = self.replica.subscribe().wait_for(|replica| !replica.copy.is_lost()).await;
         let (mut backoff, mut failures) = (ExponentialBackoff::new(FIRST_PAUSE, self.period), FailureLog::default());
+        let mut busy_since = Instant::now();
         loop {
-            let pause = match self.poll().await {
+            let pause = match self.poll(busy_since).await {
                 Ok(pause) => {
                     failures.log_end(&format!("{} answers again", self.name));
                     backoff.reset();
@@ -76,13 +77,14 @@ impl<'a> Remote<'a> {
                 }
             };
             if timeout(pause, self.poll_now.notified()).await.is_ok() {
+                busy_since = Instant::now();
                 backoff.reset();
             }
         }
     }
 
     /// Returns the time until the next poll.
-    async fn poll(&self) -> Result<Duration> {
+    async fn poll(&self, busy_since: Instant) -> Result<Duration> {
         let _radio = self.radio.lock().await;
         let cursor = self.replica.borrow().cursor();
         let update = match self.call(&mesh::Call::Poll(cursor)).await? {
@@ -95,17 +97,17 @@ impl<'a> Remote<'a> {
         tracing::info!(machine = %self.name, lines, "received a report");
         Ok(match self.replica.borrow().copy.journal().open_run() {
             _ if more => Duration::ZERO,
-            Some(_) => self.period.min(BUSY_PERIOD),
+            Some(_) => self.period.min(BUSY_PERIOD.max(busy_since.elapsed() / 4)),
             None => self.period,
         })
     }
 
     pub async fn answer(&self, query: &Query) -> Reply {
         if let Query::Outcome(_) = query {
-            let is_over = |replica: &Replica| matches!(replica.answer(query), Reply::Progress(progress) if progress != Progress::Running);
+            let is_over = |replica: &Replica| matches!(replica.answer(query, self.period), Reply::Progress(progress) if progress != Progress::Running);
             _ = timeout(OUTCOME_TIME, self.replica.subscribe().wait_for(is_over)).await;
         }
-        self.replica.borrow().answer(query)
+        self.replica.borrow().answer(query, self.period)
     }
 
     pub async fn deliver(&self, token: String) -> Reply {

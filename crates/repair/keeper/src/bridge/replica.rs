@@ -15,6 +15,9 @@ use serde_json::{Value, json};
 use super::journal_copy::JournalCopy;
 use crate::mesh::{Cursor, MAX_FINDINGS, Report, Settings, Update, short_hash};
 
+/// With a short period, three lost polls are no sign of a dead machine.
+const MIN_SILENCE: Duration = Duration::from_mins(30);
+
 pub struct Replica {
     pub copy: JournalCopy,
     /// False from sending a token until the next complete poll: the machine may have taken it.
@@ -69,10 +72,20 @@ impl Replica {
         self.settings.as_ref().filter(|_| self.is_complete).map(|settings| &settings.status)
     }
 
-    pub fn answer(&self, query: &Query) -> Reply {
-        let Some(settings) = self.settings() else { return not_heard() };
+    /// A keeper takes its turn for a machine whose status it gets, so one that has been silent for long has none.
+    pub fn answer(&self, query: &Query, period: Duration) -> Reply {
         let journal = self.copy.journal();
+        // This frees a turn also while the machine is silent.
+        if let Query::Progress(id) | Query::Outcome(id) = query
+            && let ended @ Progress::Ended { .. } = journal.progress(id)
+        {
+            return Reply::Progress(ended);
+        }
+        let Some((settings, (heard, _))) = self.settings().zip(self.heard.as_ref()) else { return not_heard() };
         match query {
+            Query::Status if Timestamp::now().duration_since(*heard).unsigned_abs() > MIN_SILENCE.max(period * 3) => {
+                Reply::Unanswered(format!("no report by radio since {heard:.0}"))
+            }
             Query::Status => Reply::Status(Box::new(Status {
                 state_version: journal.state_version().to_owned(),
                 lines: journal.entries().len(),

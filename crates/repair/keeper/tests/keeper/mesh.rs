@@ -155,7 +155,7 @@ async fn order_expires_at_the_bridge_while_a_machine_without_a_clock_is_silent()
     let apply = shifted("-400d", "hatrack-keeper apply --mesh-socket mesh");
     let _apply = Program::start(&mut shed.command(&format!("exec {apply}")));
     let _radios = (Mesh::start_radio(shed).await, Mesh::start_radio(control).await);
-    let set_clock = async |offset| control.ok(&format!("echo {offset} >clock.new; mv clock.new clock")).await;
+    let set_clock = async |offset: &str| control.ok(&format!("echo {offset} >clock.new; mv clock.new clock")).await;
     set_clock("+0").await;
     let bridge = Program::start(&mut control.command(&format!(
         "LD_PRELOAD={} FAKETIME_TIMESTAMP_FILE=clock FAKETIME_NO_CACHE=1 FAKETIME_DONT_FAKE_MONOTONIC=1 \
@@ -186,6 +186,24 @@ async fn order_expires_at_the_bridge_while_a_machine_without_a_clock_is_silent()
 
     control.assert_output(&shifted("+12m", &ask("restart:in-time", "ada")), 0, "ordered by ada").await;
     assert_eq!(shed.starts(), ["in-time"]);
+
+    // Keepers take no turn for a machine that has long been silent, and still learn that the last one is over.
+    channel.jam_while(|| true);
+    let hours = std::cell::Cell::new(0);
+    until("no status", async || {
+        // A report may still have been on its way.
+        set_clock(&format!("+{}h", hours.replace(hours.get() + 1) + 1)).await;
+        json!(by_nats(&mesh, &Call::Query(Query::Status)).await.unwrap()).to_string().contains("no report by radio")
+    })
+    .await;
+    drop(bridge);
+    let _bridge = control.start("bridge --socket-dir run --state-dir copies shed-1").await;
+    let ended: Value = serde_json::from_str(&shed.ok("grep Started journal.jsonl").await).unwrap();
+    let progress = Call::Query(Query::Progress(ended["id"].as_str().unwrap().parse().unwrap()));
+    until("the outcome", async || {
+        matches!(by_nats(&mesh, &progress).await, Ok(Reply::Progress(Progress::Ended { .. })))
+    })
+    .await;
 }
 
 #[tokio::test]
