@@ -7,8 +7,14 @@ from pathlib import Path
 
 MAX_FILE = 64 << 10
 
-# The others multicast, broadcast, start programs or load code from the disk.
-INTERFACE_TYPES = ("RNodeInterface", "KISSInterface", "SerialInterface", "TCPClientInterface", "TCPServerInterface")
+# With the options that each needs. The other types multicast, broadcast, start programs or load code from the disk.
+INTERFACE_TYPES = {
+    "RNodeInterface": {"port", "frequency", "bandwidth", "spreadingfactor", "codingrate"},
+    "KISSInterface": {"port"},
+    "SerialInterface": {"port"},
+    "TCPClientInterface": {"target_host", "target_port"},
+    "TCPServerInterface": {"listen_port"},
+}
 
 # With these, an interface could be off, or have a passphrase that is no secret.
 RESERVED_OPTIONS = ("enabled", "interface_enabled", "passphrase", "pass_phrase")
@@ -35,7 +41,7 @@ class Config:
 def read(file: Path) -> Config:
     text = _read(file)
     try:
-        return _parse(tomllib.loads(text))
+        return _parse(tomllib.loads(text), file.parent)
     except ValueError as error:
         raise ConfigError(f"`{file}` cannot be used: {error}") from error
 
@@ -68,9 +74,9 @@ def _read(file: Path) -> str:
     return content.decode("utf-8-sig", "replace")
 
 
-def _parse(table: dict[str, object]) -> Config:
+def _parse(table: dict[str, object], folder: Path) -> Config:
     def path(key: str, default: str | None = None) -> Path:
-        return Path(_text(key, table.pop(key, default), r"[^\0]+", "a path"))
+        return folder / _text(key, table.pop(key, default), r"[^\0]+", "a path")
 
     timeout = table.pop("timeout-seconds", 20)
     if not isinstance(timeout, int | float) or not 1 <= timeout <= 120:
@@ -97,10 +103,13 @@ def _parse(table: dict[str, object]) -> Config:
 
 def _interface(name: str, value: object) -> dict[str, str]:
     options = _table(name, value)
-    if options.get("type") not in INTERFACE_TYPES:
+    kind = str(options.get("type"))
+    if kind not in INTERFACE_TYPES:
         raise ValueError(f"{name}.type must be one of {', '.join(INTERFACE_TYPES)}")
     if reserved := options.keys() & RESERVED_OPTIONS:
         raise ValueError(f"{name}.{min(reserved)} cannot be set: each listed interface runs, with passphrase-file")
+    if missing := INTERFACE_TYPES[kind] - options.keys():
+        raise ValueError(f"{name}.{min(missing)} is missing")
     # Other characters are syntax in the file of rns.
     pattern, expected = r"[-\w.:/@+=% ]+", "a number, a boolean, or letters, digits and -_.:/@+=%"
     return {key: _text(f"{name}.{key}", str(option), pattern, expected) for key, option in options.items()}

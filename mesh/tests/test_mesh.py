@@ -90,7 +90,7 @@ class Mesh(unittest.TestCase):
         at.with_suffix(".passphrase").write_text(passphrase)
         role = f"bridge = '{public_key('bridge')}'" if name == "shed" else f"machines.shed = '{public_key('shed')}'"
         at.with_suffix(".toml").write_text(
-            f"identity-file = '{at}.identity'\npassphrase-file = '{at}.passphrase'\nruntime-directory = '{at}'\n"
+            f"identity-file = '{name}.identity'\npassphrase-file = '{at}.passphrase'\nruntime-directory = '{at}'\n"
             f"apply-socket = '{self.folder}/apply'\ntimeout-seconds = 2\n{role}\n[interfaces.radio]\n{interface}"
         )
         return at.with_suffix(".toml")
@@ -245,6 +245,7 @@ class Mesh(unittest.TestCase):
         sound = file.read_text()
         for old, new, words in [
             *[("TCPServer", kind, "type must be one of") for kind in ["Auto", "UDP", "I2P", "Pipe", "../Own"]],
+            ("listen_port", "listen-port", "listen_port is missing"),
             ("listen_ip", "pass_phrase", "pass_phrase cannot be set"),
             ("'127.0.0.1'", r'"a\n[[other]]"', "listen_ip must be"),
             ("interfaces.radio", "interfaces.'a]]'", "the key 'a]]' of interfaces"),
@@ -252,7 +253,7 @@ class Mesh(unittest.TestCase):
             ("passphrase-file", "#", "passphrase-file must be a path"),
             ("shed.identity", "gone", "No such file"),
             ("shed.identity", "shed.passphrase", "128 hexadecimal digits"),
-            (f"{self.folder}/shed.identity", "/dev/zero", "more than 65536 bytes"),
+            ("shed.identity", "/dev/zero", "more than 65536 bytes"),
             ("bridge =", "#", "either `bridge` or `machines`"),
             ("timeout-seconds", "timeout", "unknown key 'timeout'"),
             ("seconds = 2", "seconds = nan", "from 1 to 120"),

@@ -52,9 +52,11 @@ pub async fn run(options: &Borrow, printer: &Printer) -> anyhow::Result<Exit> {
         () = serve(listener, &login, &progress, printer) => Ok(Exit::Error),
     };
     let exit = ended.unwrap_or_else(|error| errors::report(&error, printer));
+    // The first may be the one that has ended the command.
+    let two_signals = async { (signals.next().await, signals.next().await) };
     tokio::select! {
         () = give_back(&login, &mut follower, hat, printer) => {}
-        _ = signals.next() => printer.note(&format!("{hat} may stay on until its term ends")),
+        _ = two_signals => stays_on(hat, "interrupted", printer),
     }
     drop(follower);
     match &mut command {
@@ -125,10 +127,13 @@ async fn give_back(login: &Login, follower: &mut Follower<'_>, hat: &str, printe
     let release = async { login.further(&Call::Release(uid))?.next().await };
     match timeout(RELEASE_TIMEOUT, release).await.context("the lender does not answer").flatten() {
         _ if follower.has_ended => {}
-        Ok(_) => printer.ok(&format!("{hat} is given back")),
-        Err(error) => {
-            printer.note(&format!("{hat} was not given back: {}", reason(&error)));
-            printer.hint("it ends with its term; to end it sooner, borrow it again and press Ctrl-C");
-        }
+        Ok(_) if follower.was_active => printer.ok(&format!("{hat} is given back")),
+        Ok(_) => printer.note("the request is withdrawn"),
+        Err(error) => stays_on(hat, &reason(&error), printer),
     }
+}
+
+fn stays_on(hat: &str, why: &str, printer: &Printer) {
+    printer.note(&format!("{hat} was not given back: {why}"));
+    printer.hint("it ends with its term; to end it sooner, borrow it again and press Ctrl-C");
 }

@@ -79,7 +79,10 @@ fn pairs<'a>(options: &'a Diff, ours: &Export, theirs: &Export) -> anyhow::Resul
 }
 
 fn absent(name: &str, place: &str) -> anyhow::Error {
-    refusal(format!("there is no hat `{name}` in {place}"), "run `hatrack diff FILE` to list the hats of both")
+    refusal(
+        format!("there is no hat `{name}` in {place}"),
+        "run `hatrack diff FILE` to list the hats of both; `named` gives the name in the file",
+    )
 }
 
 /// `names` has the old and the new name of each hat that is printed.

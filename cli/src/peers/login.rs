@@ -50,6 +50,9 @@ impl Login {
     /// Nobody else may be able to enter the folder.
     pub fn new(options: &Borrow, folder: TempDir) -> Result<Self> {
         let client = Client::new(folder.path(), options.host_key.map(String::from).as_deref())?;
+        if let Some(file) = options.key.as_ref().filter(|file| file.extension().is_some_and(|end| end == "pub")) {
+            bail!(CommandError::failed(format!("`{}` is a public key", file.display())).with_hint("leave out `.pub`"));
+        }
         // ssh would go on with other keys.
         let key = options.key.as_ref().map(|file| {
             let found = std::fs::File::open(file).and_then(|_| path::absolute(file));

@@ -63,11 +63,12 @@ pub fn status(status: &Status, headers: bool) -> String {
             [name.as_str(), if signer.keeper { "keeper" } else { "person" }, &list(&signer.scopes)].map(Cell::plain),
         );
     }
-    let head = lines([
-        format!("{} in {}: {}", status.machine, status.workspace, activity(status)),
-        format!("  state  {}", clean(&status.state_version)),
-        format!("  held   {}", status.held.len()),
-    ]);
+    let head =
+        lines([
+            format!("{} in {}: {}", status.machine, status.workspace, activity(status)),
+            format!("  state  {}", clean(&status.state_version)),
+            format!("  held   {}", status.held.len()),
+        ]) + &lines(status.heard_at.map(|at| format!("  heard  {}, by radio", age::ago(at, clock::now().max(at)))));
     let or = |table: Table, is_empty: bool, text: &str| {
         if is_empty { lines([text]) } else { table.render(None, headers, 0) }
     };

@@ -126,6 +126,7 @@ fn peers_need_kubernetes_and_valid_keys() {
         .run("peer serve --state a --address example.org:99999")
         .run("peer serve --state a --address example.org --node-address gpu-1")
         .run("borrow llm --from example.invalid --key absent")
+        .run("borrow llm --from example.invalid --key rsa.pub")
         .run("borrow llm --from example.invalid -- ./absent");
     assert_golden!("peer_usage", session);
 }

@@ -59,6 +59,15 @@ async fn two_clusters_compare_their_hats_and_lend_to_each_other() {
     assert_eq!(command.program.end().await.code(), Some(7));
     cellar.has_no_binding("garage").await;
 
+    // Ctrl-C on a terminal reaches both, and the command may end first.
+    let script = "(while kill -0 $$; do :; done; kill -INT $PPID) 2>/dev/null &";
+    garage
+        .outsider()
+        .begins(&cellar.line("garage", "echo --"), &["bash", "-c", script])
+        .program
+        .says("echo is given back")
+        .await;
+
     // Lending gives no way back.
     std::fs::copy(cellar.lender.host_key().with_extension(""), garage.folder.path().join("of-the-lender")).unwrap();
     assert!(garage.answer("of-the-lender", "", "offers").await.contains("Permission denied"));

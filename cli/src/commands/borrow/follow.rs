@@ -39,6 +39,7 @@ pub struct Follower<'a> {
     progress: watch::Sender<Progress>,
     /// The last reason to wait that was shown.
     shown: Option<String>,
+    pub was_active: bool,
     pub has_ended: bool,
 }
 
@@ -51,7 +52,10 @@ impl<'a> Follower<'a> {
     ) -> anyhow::Result<(Self, watch::Receiver<Progress>)> {
         let (replies, (progress, receiver)) =
             (login.first(&Call::Wear(hat.to_owned()))?, watch::channel(Progress::default()));
-        Ok((Self { login, replies, hat, address, printer, progress, shown: None, has_ended: false }, receiver))
+        Ok((
+            Self { login, replies, hat, address, printer, progress, shown: None, was_active: false, has_ended: false },
+            receiver,
+        ))
     }
 
     /// The UID of the binding, if the lender has made one.
@@ -107,12 +111,14 @@ impl<'a> Follower<'a> {
                     let end = Timestamp::UNIX_EPOCH + SignedDuration::from_secs(seconds_left.into());
                     let left = age::between(Timestamp::UNIX_EPOCH, end);
                     self.printer.ok(&format!("{hat} is Active for {left}, on {}; Ctrl-C gives it back", self.address));
-                    self.shown = None;
+                    (self.shown, self.was_active) = (None, true);
                 }
             }
             Reply::Ended { why } => {
-                let what = if self.progress.borrow().uid.is_some() { "has ended" } else { "is refused" };
-                let hint = "without a hat, this command lists what you may borrow";
+                let (what, hint) = match self.progress.borrow().uid {
+                    Some(_) => ("has ended", "run this again for a new term, or ask the lender"),
+                    None => ("is refused", "try again later, or leave out the hat to list what you may borrow"),
+                };
                 return Err(refusal(format!("{hat} {what}: {}", clean_to(&why, MAX_TEXT)), hint));
             }
             _ => return Err(anyhow!("{} has answered another question", self.login.destination)),

@@ -26,6 +26,9 @@ const HOST_KEY: &str = "host_key";
 const KEYS: &str = "authorized_keys";
 const SOCKET: &str = "socket";
 
+/// Runs its arguments, and ends them when its input ends. An sshd that was left behind would keep the port.
+const UNTIL_END_OF_INPUT: &str = r#"exec 3<&0; { read -r _ <&3; kill $$; } 2>/dev/null & exec "$@" </dev/null 3<&-"#;
+
 pub struct Sshd {
     program: PathBuf,
     folder: PathBuf,
@@ -64,11 +67,14 @@ impl Sshd {
         replace(&self.folder.join(KEYS), &lines(keys.map(line)))
     }
 
-    /// sshd ends when this is dropped.
+    /// sshd ends when this is dropped, or this process is killed.
     pub async fn run(&self) -> anyhow::Result<Infallible> {
-        let mut sshd = Command::new(&self.program);
-        sshd.args(["-D", "-e", "-f"]).arg(self.folder.join(CONFIG)).stdin(Stdio::null()).kill_on_drop(true);
-        let status = sshd.status().await.context("failed to start sshd")?;
+        let mut sshd = Command::new("/bin/sh");
+        sshd.args(["-c", UNTIL_END_OF_INPUT, "sh"]).arg(&self.program);
+        sshd.args(["-D", "-e", "-f"]).arg(self.folder.join(CONFIG)).stdin(Stdio::piped()).kill_on_drop(true);
+        let mut sshd = sshd.spawn().context("failed to start sshd")?;
+        let _input = sshd.stdin.take();
+        let status = sshd.wait().await?;
         let hint = "its own lines above say why; it needs OpenSSH 9.2 or later, and a free port above 1023";
         Err(CommandError::failed(format!("sshd has ended ({status})")).with_hint(hint).into())
     }
@@ -122,4 +128,29 @@ fn replace(file: &Path, text: &str) -> anyhow::Result<()> {
     let new = file.with_extension("new");
     let written = fs::write(&new, text).and_then(|()| fs::rename(&new, file));
     written.with_context(|| format!("failed to write `{}`", file.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt;
+    use std::os::unix::process::ExitStatusExt;
+
+    use super::*;
+
+    #[test]
+    fn the_server_ends_with_its_input() {
+        let mut shell = std::process::Command::new("sh");
+        let status = shell.args(["-c", UNTIL_END_OF_INPUT, "sh", "sleep", "180"]).stdin(Stdio::null()).status();
+        assert_eq!(status.unwrap().signal(), Some(15));
+    }
+
+    #[test]
+    fn the_folder_is_private_and_has_one_lender() {
+        let parent = tempfile::tempdir().unwrap();
+        let folder = parent.path().join("state");
+        let _first = lock(&folder).unwrap();
+        assert!(lock(&folder).unwrap_err().to_string().contains("failed to lock"));
+        fs::set_permissions(&folder, fs::Permissions::from_mode(0o750)).unwrap();
+        assert!(lock(&folder).unwrap_err().to_string().contains("others can enter"));
+    }
 }

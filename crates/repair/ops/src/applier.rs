@@ -90,6 +90,7 @@ impl<S: Store> Applier<S> {
     pub fn status(&self, state: &MachineState, root: bool) -> Status {
         let Self { config, journal, .. } = self;
         Status {
+            heard_at: None,
             workspace: config.workspace.clone(),
             machine: config.machine.clone(),
             state_version: journal.state_version().to_owned(),

@@ -118,6 +118,9 @@ pub struct Status {
     pub signers: BTreeMap<Name, Signer>,
     /// What waits for a person, the oldest first.
     pub held: Vec<HeldRequest>,
+    /// If a bridge answers from its copy: when it has last heard the machine.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub heard_at: Option<Timestamp>,
 }
 
 /// A request that waits for a person.

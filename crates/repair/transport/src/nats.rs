@@ -161,10 +161,16 @@ impl Nats {
         headers.insert(REPLY_TO, inbox.as_str());
         headers.insert(INTERIM, "true");
         self.store(stream, machine.as_str(), headers, token).await?;
+        let silence = match stream {
+            Stream::Requests => {
+                "the key is no signer's, and no keeper has answered: the request waits for one, for up to 10 minutes"
+            }
+            _ => "the token waits in its queue, for up to 10 minutes",
+        };
         let began = Instant::now();
         loop {
             let reply = timeout(REPLY_TIME, replies.next()).await.ok().flatten();
-            match parse(&reply.context("the token waits in its queue, for up to 10 minutes")?.payload)? {
+            match parse(&reply.context(silence)?.payload)? {
                 Reply::Unanswered(_) if began.elapsed() < LAST_REPLY_TIME => {}
                 reply => return Ok(reply),
             }

@@ -26,8 +26,11 @@ const CALL_TIME: Duration = Duration::from_mins(8);
 /// The first pause after a failure. It doubles, so that a silent machine soon costs less airtime than one that answers.
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
 
-/// Longest pause while a token waits, and the first while an operation runs. That grows with the operation, to save airtime.
+/// Longest pause while a token waits, and the usual one while an operation runs. That grows with the operation, to save airtime.
 const BUSY_PERIOD: Duration = Duration::from_mins(1);
+
+/// Most operations have ended by then.
+const FIRST_LOOK: Duration = Duration::from_secs(15);
 
 /// Time that [`Query::Outcome`] waits.
 const OUTCOME_TIME: Duration = Duration::from_secs(5);
@@ -97,7 +100,10 @@ impl<'a> Remote<'a> {
         tracing::info!(machine = %self.name, lines, "received a report");
         Ok(match self.replica.borrow().copy.journal().open_run() {
             _ if more => Duration::ZERO,
-            Some(_) => self.period.min(BUSY_PERIOD.max(busy_since.elapsed() / 4)),
+            Some(_) => {
+                let length = busy_since.elapsed();
+                self.period.min(if length < FIRST_LOOK { FIRST_LOOK } else { BUSY_PERIOD.max(length / 4) })
+            }
             None => self.period,
         })
     }

@@ -94,6 +94,7 @@ impl Replica {
                 root: false,
                 running: journal.open_run().map(|run| run.order.scope.clone()),
                 held: journal.held().to_vec(),
+                heard_at: Some(*heard),
                 ..settings.clone()
             })),
             Query::Lines(after) => Reply::Lines(journal.entries().iter().skip(*after).take(PAGE).cloned().collect()),

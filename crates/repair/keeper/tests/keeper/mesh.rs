@@ -109,7 +109,8 @@ async fn persons_pods_and_the_ledger_reach_a_machine_over_a_lossy_channel() {
     assert_eq!(control.ok("hatrack op log --on shed-1 -o json").await, shed.ok("hatrack op log -o json").await);
     let own = socket::call(&shed.path("order"), &Call::Query(Query::Status)).await.unwrap().status().unwrap();
     let copied = by_nats(&mesh, &Call::Query(Query::Status)).await.unwrap().status().unwrap();
-    assert_eq!(json!(copied), json!(hatrack_ops::protocol::Status { root: false, ..own }));
+    assert_eq!(json!(copied), json!(hatrack_ops::protocol::Status { root: false, heard_at: copied.heard_at, ..own }));
+    control.assert_output("hatrack op status --on shed-1", 0, " ago, by radio").await;
     has_journal(control, "ledger.git", "shed-1", shed).await;
     control.assert_output("hatrack op status --on barn-1", 2, "has not received the machine's journal").await;
     assert!(channel.traffic().lost > 0);
