@@ -5,16 +5,17 @@ use std::io::ErrorKind;
 use hatrack_api::HatBinding;
 use hatrack_api::peer::NAMESPACE;
 use hatrack_fixtures::is_root;
-use hatrack_testbed::soon;
+use hatrack_testbed::{FaultProxy, Matcher, Response, program, soon};
+use http::{Method, StatusCode};
 use k8s_openapi::api::core::v1::ServiceAccount;
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding};
 use kube::Api;
-use kube::api::{DeleteParams, Patch, PatchParams};
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
 use nix::sys::signal::Signal;
 use serde_json::json;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, Interest};
 use tokio::net::TcpListener;
-use tokio::process::{Child, ChildStdout};
+use tokio::process::{Child, ChildStdout, Command};
 
 use super::site::{Site, is_closed};
 use crate::cluster::until;
@@ -161,4 +162,33 @@ async fn resets_pass_both_ways_and_a_term_ends_without_operator_and_agent() {
     let over = Patch::Merge(json!({"status": {"expiresAt": "2020-01-01T00:00:00Z"}}));
     bindings.patch_status("garage.echo", &PatchParams::default(), &over).await.unwrap();
     is_closed(served).await;
+}
+
+#[tokio::test]
+async fn a_warmup_needs_no_heartbeat_and_a_late_change_undoes_no_removal() {
+    if !is_root("sshd") {
+        return;
+    }
+    let site = Box::pin(Site::start()).await;
+    site.change_hat(json!({"throttles": {"warmupSeconds": 3600}})).await.unwrap();
+    site.add("garage", "--hat private").await;
+    let borrower = site.borrow("garage");
+    borrower.says("in its warmup").await;
+    until(&site.bindings(), "garage.echo", "no heartbeat", |found: &HatBinding| found.spec.heartbeat.is_none()).await;
+
+    // This `peer add` reads the peer as it was before each removal.
+    let (plane, accounts) =
+        (&site.cluster.plane, Api::<ServiceAccount>::namespaced(site.cluster.admin.clone(), NAMESPACE));
+    let admin = plane.admin_identity().unwrap();
+    let proxy = FaultProxy::start(plane, &admin).unwrap();
+    let before = json!(accounts.list(&ListParams::default()).await.unwrap()).to_string();
+    proxy.answer(Matcher::new(Method::GET, "/serviceaccounts"), Response::new(StatusCode::OK, before), 2);
+    let mut late = Command::new(program("hatrack").unwrap());
+    late.args(["peer", "add", "garage"]).env("KUBECONFIG", plane.kubeconfig_via(proxy.url(), &admin).unwrap());
+    for (removal, words) in [("--hat private", "has been modified"), ("", "not found")] {
+        site.owner().does(&format!("peer remove garage {removal}")).await;
+        let said = String::from_utf8(soon("peer add", late.output()).await.unwrap().stderr).unwrap();
+        assert!(said.contains(words), "{said}");
+        assert!(!site.owner().does("peers").await.contains("private"));
+    }
 }

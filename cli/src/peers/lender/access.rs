@@ -185,6 +185,16 @@ mod tests {
     }
 
     #[test]
+    fn another_hat_is_in_the_way_only_with_the_same_port() {
+        let names = ["llm", "chat"];
+        let hats = names.map(|name| json!({"binding": name, "name": name, "wearer": "w", "phase": "Active"}));
+        let worn = names.map(|name| json!({"binding": name, "state": "Running", "since": NOW}));
+        let node = node(&json!({"hats": hats, "worn": worn}));
+        assert_eq!(is_running(&node, "llm", |hat| hat == "llm"), Ok(()));
+        assert!(is_running(&node, "llm", |_| true).unwrap_err().contains("has its port"));
+    }
+
+    #[test]
     fn a_node_cannot_lead_a_peer_to_loopback_or_a_link_local_address() {
         let all =
             ["127.0.0.2", "::1", "::ffff:127.0.0.1", "0.0.0.0", "169.254.0.7", "fe80::1", "localhost", "10.0.0.7"];
