@@ -483,8 +483,8 @@ impl Kubernetes {
         bindings.create(&params, &request.binding()).await.map_err(failed("create the binding"))
     }
 
-    /// Deletes a binding, but not a newer one of the same name.
-    pub async fn release(&self, binding: &HatBinding) -> Result<(), Error> {
+    /// Deletes a binding, also one that cannot be read, but not a newer one of the same name.
+    pub async fn release(&self, binding: &impl ResourceExt) -> Result<(), Error> {
         let preconditions = Preconditions { uid: binding.uid(), resource_version: None };
         let params = DeleteParams { preconditions: Some(preconditions), ..DeleteParams::default() };
         let bindings = self.bindings_api(binding.namespace().as_deref());

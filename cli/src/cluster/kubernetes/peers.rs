@@ -9,7 +9,7 @@ use k8s_openapi::api::authorization::v1::ResourceAttributes;
 use k8s_openapi::api::core::v1::{ConfigMap, ServiceAccount};
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding};
 use kube::Api;
-use kube::api::{DeleteParams, ListParams, ObjectMeta, Patch, PatchParams, PostParams, Preconditions};
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
 use kube::runtime::{WatchStreamExt, watcher};
 use serde_json::json;
 
@@ -88,14 +88,6 @@ impl Kubernetes {
             delete(&Api::<ClusterRole>::all(client()), &role, &any, ACTION).await?,
         ];
         Ok(existed.contains(&true))
-    }
-
-    /// Deletes a binding, also one that cannot be read, but not a newer one of the same name.
-    pub async fn release_of_peer(&self, binding: &ObjectMeta) -> Result<(), Error> {
-        let preconditions = Preconditions { uid: binding.uid.clone(), resource_version: None };
-        let params = DeleteParams { preconditions: Some(preconditions), ..DeleteParams::default() };
-        let name = binding.name.as_deref().unwrap_or_default();
-        delete(&self.bindings_api(Some(NAMESPACE)), name, &params, "delete the binding").await.map(drop)
     }
 
     fn maps_of_peers(&self) -> Api<ConfigMap> {

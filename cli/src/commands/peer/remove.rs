@@ -57,7 +57,7 @@ pub async fn release(
             return Ok(existed);
         }
         for binding in bindings.iter().filter(|binding| binding.meta().deletion_timestamp.is_none()) {
-            cluster.release_of_peer(binding.meta()).await?;
+            cluster.release(binding).await?;
         }
         if Instant::now() >= deadline {
             printer

@@ -250,7 +250,7 @@ impl Session<'_> {
     async fn release(&self, state: &State, uid: &str) -> Result<()> {
         let found = state.binding(self.peer, uid).filter(|binding| binding.meta().deletion_timestamp.is_none());
         let (Some(binding), reader) = (found, &self.lender.reader) else { return Ok(()) };
-        reader.cluster.as_peer(self.peer)?.release_of_peer(binding.meta()).await?;
+        reader.cluster.as_peer(self.peer)?.release(binding).await?;
         tracing::info!("{} is given back", binding.name_any());
         reader.fresh().await.map(drop)
     }
