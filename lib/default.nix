@@ -12,6 +12,8 @@ let
   ];
 
   faultOf = import ./description.nix { inherit lib classes systems; };
+  factsOf = import ./facts.nix { inherit lib; };
+  lazyConfigOf = import ./lazy-config.nix { inherit lib nixpkgs self; };
   unowned = import ./unowned.nix { inherit lib; };
   refuse = fault: value: if fault == null then value else throw fault;
 
@@ -30,8 +32,6 @@ let
     place: name: shared: host:
     let
       inherit (refuse (faultOf place host) host) class system;
-    in
-    lib.nixosSystem {
       modules = [
         self.nixosModules.default
         {
@@ -44,12 +44,15 @@ let
       ]
       ++ lib.optional (class == "pi-ai-hat") self.nixosModules.pi-image
       ++ map (located place) (shared ++ host.modules or [ ]);
-    };
+      configuration = lib.nixosSystem { inherit modules; };
+    in
+    configuration // { lazyConfig = lazyConfigOf modules configuration; };
 in
 rec {
   inherit systems;
 
-  # One machine: { name, class, system, modules }. `class` is a value of hatrack.host.class.
+  # One machine: { name, class, system, modules }. `class` is a value of hatrack.host.class. The result is that of
+  # `nixosSystem`, with `lazyConfig` for programs that read a few values of many hosts.
   mkHost =
     host:
     if host ? name then
@@ -73,26 +76,7 @@ rec {
       configurations = lib.mapAttrs (
         name: described "hosts.${name} in flake.nix" name (modules ++ [ common ])
       ) hosts;
-      facts = lib.mapAttrs (
-        _: host:
-        host.config.hatrack.host
-        // import ./monitoring-facts.nix host.config
-        // {
-          inherit (host.config.hatrack.cluster) founder network;
-          builds = host.config.hatrack.society.builds.shared;
-          enablesRuns = host.config.hatrack.society.runs.enable;
-          mesh = {
-            inherit (host.config.hatrack.mesh) enable machines publicKey;
-            inherit (host.config.hatrack.ops) workspace;
-          };
-          runsAgents = with host.config.hatrack.society.agents; enable && workloads;
-          stores = with host.config.hatrack; k3s.enable && longhorn.enable && longhorn.storage;
-          serves = with host.config.hatrack.k3s; enable && role == "server";
-          tailnet = host.config.hatrack.tailnet.shared;
-          writesLedger = host.config.hatrack.ops.ledger.enable;
-          disks = map (disk: disk.device) (lib.attrValues host.config.disko.devices.disk);
-        }
-      ) configurations;
+      facts = lib.mapAttrs (_: host: factsOf host.lazyConfig) configurations;
     in
     configurations;
 
@@ -105,7 +89,9 @@ rec {
   ) (import ./disks.nix { inherit lib; });
 
   # The ClusterNode of each machine as text, without the status, which the agent writes.
-  clusterNodes = lib.mapAttrs (_: host: import ./cluster-node.nix { inherit lib; } host.config);
+  clusterNodes = lib.mapAttrs (
+    _: host: import ./cluster-node.nix { inherit lib; } (host.lazyConfig or host.config)
+  );
 
   # A folder with these manifests.
   nodeManifests =

@@ -12,7 +12,7 @@ in
   monitors = monitoring.enable;
   collectsFlows = monitoring.flows;
   collectsLogs = monitoring.logs;
-  # By program. It must stay a set of its own: the addresses depend on the other facts, which are evaluated together.
+  # By program.
   listens = {
     agent = if agent.enable then agent.settings.listen else null;
     apply = if ops.enable then ops.settings.apply.listen else null;

@@ -46,10 +46,11 @@ in
       }
     ];
 
-    hatrack.agent.settings.tunnel = lib.mkIf (openssh.ports != [ ] && hostKey != null) {
+    # The conditions are inside, because other hosts read the names of the settings, and must not evaluate sshd's options for that.
+    hatrack.agent.settings.tunnel = {
       inherit (cfg) address;
-      port = lib.head openssh.ports;
-      host-key = "${hostKey.path}.pub";
+      port = lib.mkIf (openssh.ports != [ ]) (lib.head openssh.ports);
+      host-key = lib.mkIf (hostKey != null) "${hostKey.path}.pub";
     };
     systemd.services.hatrack-agent.after = [ "sshd-keygen.service" ];
 

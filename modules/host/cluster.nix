@@ -125,7 +125,7 @@ in
       };
 
       hosts = mkOption {
-        type = types.attrsOf (types.attrsOf types.anything);
+        type = types.lazyAttrsOf (types.lazyAttrsOf types.raw);
         default = { };
         internal = true;
         description = "Facts about all machines of the cluster by name, set by `lib.mkCluster`.";

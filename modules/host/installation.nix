@@ -40,7 +40,7 @@ in
   _class = "nixos";
 
   options.hatrack.installation = lib.mkOption {
-    type = lib.types.attrsOf lib.types.anything;
+    type = lib.types.lazyAttrsOf lib.types.raw;
     readOnly = true;
     internal = true;
     description = "Facts for `nix run .#install`.";
@@ -49,7 +49,8 @@ in
       inherit (config.nixpkgs.hostPlatform) system;
       # The installer asks the founder itself whether it is Ready, because there is no cluster yet.
       founds = cluster.founder == host.name;
-      # The founder has the administrator's kubeconfig.
+      # The founder gives access to the cluster.
+      inherit (cluster) founder;
       founderAddress = cluster.hosts.${toString cluster.founder}.address or null;
       serves = k3s.enable && k3s.role == "server";
       # The address of each by its name. The founder must not found a second cluster beside them.

@@ -5,8 +5,8 @@
 read_hosts() {
   local hosts name address role
   hosts=$(nix --extra-experimental-features 'nix-command flakes' eval --json --no-write-lock-file --no-warn-dirty "$flake#nixosConfigurations" \
-    --apply 'builtins.mapAttrs (_: host: with host.config.hatrack;
-      if host.config.hatrack.k3s.enable or false then { inherit (fleet) address founds name serves; } else null)') ||
+    --apply 'builtins.mapAttrs (_: host: let config = host.lazyConfig or host.config; in
+      if config.hatrack.k3s.enable or false then { inherit (config.hatrack.fleet) address founds name serves; } else null)') ||
     fail "cannot read the hosts of the flake" "run this in the repository of the cluster, or name it with --flake; \`git add\` new files"
   founder='' servers=() agents=()
   declare -gA address_of=()

@@ -45,7 +45,10 @@ let
         addresses = import ./addresses.nix self;
         described = import ./described.nix self;
         features = import ./features.nix self;
+        lazy-config = import ./lazy-config.nix self;
         refusals = (import ./refusals.nix self).wrong;
+        remedies = import ./remedies.nix self;
+        secrets = import ./secrets.nix self;
         sources = import ./sources.nix self;
         template = import ./template.nix self;
       };
