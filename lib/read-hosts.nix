@@ -1,4 +1,4 @@
-# The hosts of a folder that have a machine.json, as `nix run .#netboot -- --new` writes it, for `mkCluster`.
+# The hosts of a folder that have a machine.json, as `nix run .#add` and `.#netboot -- --new` write it, for `mkCluster`.
 { lib, disks }:
 folder:
 let
@@ -6,6 +6,7 @@ let
   keys = [
     "class"
     "disks"
+    "encrypt"
     "hardwareId"
     "macAddresses"
     "system"
@@ -18,11 +19,15 @@ let
       machine = builtins.addErrorContext "while reading ${file}" (lib.importJSON (fileOf name));
       unknown = lib.attrNames (removeAttrs machine keys);
       devices = lib.toList (machine.disks or [ ]);
+      encrypt = machine.encrypt or false;
       layouts = {
         # The host's default.nix has one.
         "0" = { };
-        "1" = disks.single-disk { device = lib.head devices; };
-        "2" = disks.zfs-mirror { inherit devices; };
+        "1" = disks.single-disk {
+          device = lib.head devices;
+          inherit encrypt;
+        };
+        "2" = disks.zfs-mirror { inherit devices encrypt; };
       };
     in
     lib.throwIf (unknown != [ ]) "${file} has ${toString unknown}, but only ${toString keys} are valid"

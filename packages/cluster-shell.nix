@@ -29,4 +29,5 @@ mkShellNoCC {
     hatrack-install
     nixos-rebuild-ng
   ];
+  shellHook = import ./own-access.nix;
 }

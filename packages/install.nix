@@ -19,6 +19,22 @@
   shellcheck,
   sops,
 }:
+let
+  programs = [
+    coreutils
+    gawk
+    gnugrep
+    gnused
+    gnutar
+    gzip
+    hatrack
+    jq
+    nix
+    nixos-anywhere
+    procps
+    sops
+  ];
+in
 runCommand "hatrack-install"
   {
     buildInputs = [ bash ];
@@ -26,6 +42,7 @@ runCommand "hatrack-install"
       makeWrapper
       shellcheck
     ];
+    passthru = { inherit programs; };
     meta = {
       description = "Installs a host of a hatrack flake over ssh";
       license = lib.licenses.asl20;
@@ -42,21 +59,6 @@ runCommand "hatrack-install"
     # The user's own ssh comes first, because it supports the user's agents and hardware keys.
     makeWrapper $out/libexec/hatrack/install.sh $out/bin/hatrack-install \
       --set HATRACK_LIBEXEC $out/libexec/hatrack \
-      --prefix PATH : ${
-        lib.makeBinPath [
-          coreutils
-          gawk
-          gnugrep
-          gnused
-          gnutar
-          gzip
-          hatrack
-          jq
-          nix
-          nixos-anywhere
-          procps
-          sops
-        ]
-      } \
+      --prefix PATH : ${lib.makeBinPath programs} \
       --suffix PATH : ${lib.makeBinPath [ openssh ]}
   ''

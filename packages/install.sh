@@ -18,6 +18,7 @@ main() {
   # `netboot` asks the question itself, and names a file with the facts that it has shown.
   [ -z "${HATRACK_CONFIRMED-}" ] || confirmed=$(grep . "$HATRACK_CONFIRMED") ||
     fail "$HATRACK_CONFIRMED does not say which disks were confirmed" "unset HATRACK_CONFIRMED, which is for netboot"
+  use_own_access
   read_facts
   if [ "$(fact install)" = sd-image ] && [ "$report" = no ]; then
     explain_card
@@ -56,14 +57,7 @@ main() {
   restarted=yes
 
   step 4 "Checking again from the installer"
-  if [ "$dry_run" = no ]; then
-    look "$installed"
-    judge "$installed"
-    judge_tpm "$installed"
-    refuse_living_servers "$installed"
-  else
-    print_look "$installed"
-  fi
+  if [ "$dry_run" = no ]; then judge_from_installer; else print_look "$installed"; fi
 
   step 5 "Erasing the disks and installing"
   erase_and_install
@@ -71,6 +65,8 @@ main() {
   step 6 "Waiting until $name is Ready"
   await_ready
   judge_keys
+  [[ $(fact founds) != true || $dry_run = yes || $for_restore = yes ]] ||
+    say "get access to the cluster: $(access_from "$name" "$installed")$(ssh_flags)"
   [ "$for_restore" = no ] || say "k3s on $name waits for the restore: nix run .#restore -- BACKUP"
   [ "$dry_run" = no ] ||
     say "This was a dry run: nothing was changed. DISKO-SCRIPT and TOPLEVEL stand for the output of \`nix build\`, EXTRA-FILES for a temporary folder outside the repository"

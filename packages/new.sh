@@ -166,7 +166,7 @@ main() {
   say "created $folder, which takes hatrack from $input at ${commit:0:12}"
   [[ $input != git+file:* ]] ||
     say "note: keep that clone. Other computers, and a control plane with hatrack.updates, need a URL that they can reach in flake.nix"
-  say "next: \`cd $folder\`, and follow its README.md"
+  say "next: \`cd $folder\`, and add the first machine with \`nix run .#add -- control-1 root@ADDRESS\`"
 }
 
 main "$@"

@@ -37,6 +37,7 @@ limit_waits() {
     status=0
     read -r -t $((deadline > SECONDS ? deadline - SECONDS + 1 : 1)) line || status=$?
     [ $status != 1 ] || return 0
+    [[ $line != '### Rebooting'* ]] || mark_installed
     case $line in
     '### Uploading install SSH keys'* | '### Gathering machine facts'*) waits_for=login ;;
     '### Switching system into kexec'*) waits_for=download ;;
@@ -110,13 +111,17 @@ start_installer() {
   say "The installer listens on port $installer_port: if you start again, add --port $installer_port$login"
 }
 
+# From now on, `add` leaves the machine alone (add/repository.sh).
+mark_installed() { [[ -z $host_folder || $dry_run = yes ]] || rm -f "$host_folder/.unfinished"; }
+
 erase_and_install() {
   [[ -z $(fact hostKey)$(fact tokenFile) && $for_restore = no ]] || extra+=(--extra-files "$files")
   # --copy-host-keys: the machine keeps the ssh host key that the user knows.
   anywhere "$installed" --store-paths "$disko_script" "$toplevel" --phases disko,install,reboot --copy-host-keys "${extra[@]}" || {
     explain_overdue
     fail "$name was not installed" \
-      "its disks may be erased: correct the error above, run \`umount -R /mnt\` in the installer, and install again. If the machine has restarted or lost its power, first start it from a NixOS installation image"
+      "its disks may be erased: correct the error above, ${install_again:-run \`umount -R /mnt\` in the installer, and install again}. If the machine has restarted or lost its power, first start it from a NixOS installation image"
   }
+  mark_installed
   use_port "$system_port"
 }

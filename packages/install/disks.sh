@@ -15,7 +15,7 @@ drives() { facts=${facts//-/_} has_fact initrdModules "${1//-/_}"; }
 judge_each_disk() {
   local disk module missing place reason
   while read -r disk module; do
-    drives "$module" ||
+    [ "${awaits_report-}" = yes ] || drives "$module" ||
       problems+=("it reaches $disk through the kernel module $module, which the initrd of $name does not have: make a hardware report (--report) and set hardware.facter.reportPath, or add the module to boot.initrd.availableKernelModules")
   done < <(seen_value driver)
   missing=$(seen_value disk | sed -n 's/^\([^ ]*\) missing$/\1/p')

@@ -28,7 +28,7 @@ find_host_folder() {
 # Puts hatrack.installation into $facts as lines of KEY=VALUE. A list repeats its key, and what is null or false has no line.
 read_facts() {
   facts=$(nix eval --json "$flake#nixosConfigurations.$name.config.hatrack.installation") ||
-    fail "the flake has no host $name, or the host does not evaluate" "correct the error above; flake.nix lists the hosts, and \`nix flake check --no-build\` checks all of them"
+    fail "the flake has no host $name, or the host does not evaluate" "correct the error above; flake.nix lists the hosts, and \`nix run .#check\` checks all of them"
   facts=$(jq --raw-output '
     .labels |= (. // {} | to_entries | map("\(.key) \(.value[])"))
     | .network.dhcpByInterface |= (. // {} | to_entries | map("\(.key) \(.value)"))
@@ -56,8 +56,9 @@ build() {
     disko_script=DISKO-SCRIPT toplevel=TOPLEVEL
     return
   fi
-  if ! { disko_script=$(nix build --no-link --print-out-paths "$attribute.diskoScript") &&
-    toplevel=$(nix build --no-link --print-out-paths "$attribute.toplevel"); }; then
+  # One evaluation serves both. Nix prints the paths in this order.
+  local built
+  built=$(nix build --no-link --print-out-paths "$attribute.diskoScript" "$attribute.toplevel") ||
     fail "$name does not build" "correct the error above; $outcome"
-  fi
+  { read -r disko_script && read -r toplevel; } <<<"$built"
 }

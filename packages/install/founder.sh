@@ -36,7 +36,7 @@ sign_of_cluster() {
     [ ! -f "$file" ] || { echo "$file" && return; }
   done
   IFS=: read -r -a kubeconfigs <<<"${KUBECONFIG-}"
-  for file in "${root}kubeconfig" "${kubeconfigs[@]}" "$HOME/.kube/config"; do
+  for file in "${root}kubeconfig" "$root$ADMIN_KUBECONFIG" "${kubeconfigs[@]}" "$HOME/.kube/config"; do
     for api_name in $(fact apiNames); do
       ! grep --quiet --no-messages --fixed-strings "https://$(in_url "$api_name"):6443" "$file" || { echo "$file" && return; }
     done

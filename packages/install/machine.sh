@@ -57,14 +57,17 @@ judge_restart() {
   [ "$restarted" = yes ] || judge_way_to_installer
 }
 
+judge_firmware() {
+  [ "$(seen_value uefi)" = yes ] || problems+=("it was not started by UEFI: switch its firmware from legacy to UEFI")
+}
+
 # judge TARGET
 judge() {
   local problems=() architecture
   architecture=$(seen_value architecture)
   [ "$architecture-linux" = "$(fact system)" ] ||
     problems+=("it is $architecture, but $name is built for $(fact system)")
-  [ "$(seen_value uefi)" = yes ] ||
-    problems+=("it was not started by UEFI: switch its firmware from legacy to UEFI")
+  judge_firmware
   judge_restart "$1"
   judge_disks
   judge_way_to_system
@@ -87,4 +90,12 @@ judge_tpm() {
   local without="it has no TPM 2.0: you must type the passphrase of the disks at the console at each boot"
   [ "$knows_of_tpm" = yes ] || refuse "$name cannot be installed on $1 without another confirmation" "$without. Start again to confirm this"
   say "warning: $without"
+}
+
+# The last check before the disks are erased.
+judge_from_installer() {
+  look "$installed"
+  judge "$installed"
+  judge_tpm "$installed"
+  refuse_living_servers "$installed"
 }

@@ -1,8 +1,16 @@
 # Waits for the new system, and says why its node is not Ready.
 # shellcheck shell=bash disable=SC2034,SC2154 # the parts of install.sh share their variables
 
-# access_of SSH-COMMAND ADDRESS: prints the command that copies the kubeconfig of the founder.
-access_of() { printf "(umask 077; %s cat /etc/rancher/k3s/k3s.yaml | sed 's/127.0.0.1/%s/' >kubeconfig)" "$1" "$(in_url "$2")"; }
+# The owner's access to the cluster, which `add` writes into the top folder of the repository.
+readonly ADMIN_KUBECONFIG=admin.kubeconfig
+
+use_own_access() {
+  local file=${host_folder%hosts/*}$ADMIN_KUBECONFIG
+  [[ -n ${KUBECONFIG-} || -z $host_folder || ! -f $file ]] || export KUBECONFIG=$file
+}
+
+# access_from FOUNDER TARGET: prints the command that writes that file. It erases no host that exists.
+access_from() { echo "nix run .#add -- $1 $2"; }
 
 use_new_address() {
   use_port "$new_port"
@@ -42,7 +50,7 @@ judge_cluster() {
   [ "$status" = 2 ] || [ "$status" = 124 ] || return 0
   cat "$work/answer" >&2
   fail "cannot ask the cluster whether $name is Ready" \
-    "correct the error above${server:+ (get access from the founder: $(access_of "ssh root@$server" "$server") && export KUBECONFIG=\$PWD/kubeconfig)}, or install with --wait 0; $outcome"
+    "correct the error above${server:+ (get access from the founder: $(access_from "$(fact founder)" "root@$server"))}, or install with --wait 0; $outcome"
 }
 
 await_ready() {
@@ -52,15 +60,12 @@ await_ready() {
     if [ "$(fact founds)" = true ]; then run_on_machine k3s kubectl get clusternodes.society.zeta.io "$name"; fi
     return
   fi
-  local deadline=$((SECONDS + wait_seconds)) node server
-  server=$(fact address)
+  local deadline=$((SECONDS + wait_seconds)) node
   while :; do
     [ "$(fact founds)" != true ] || find_system || true
     node=$(ask -o json 2>"$work/answer") || node='{}'
     if jq --exit-status '[., .items[]? | .status?.conditions[]? | select(.type == "Ready" and .status == "True")] | any' <<<"$node" >/dev/null; then
       ask
-      [ "$(fact founds)" != true ] ||
-        say "get access to the cluster: $(access_of "$(as_typed "$installed")" "${server:-$network_name}")"
       return
     fi
     [ $SECONDS -lt $deadline ] || break

@@ -9,11 +9,7 @@ report_from_the_installer() {
   start_installer --flake "$flake#$name"
 }
 
-# A Raspberry Pi has no installer, so its report is made in the running system.
-make_report() {
-  [ -n "$host_folder" ] || fail "cannot write a report, because $flake is not a local folder" "name a local copy of the flake with --flake"
-  look "$target"
-  [ "$(fact install)" = sd-image ] || report_from_the_installer
+fetch_report() {
   # The installation images of NixOS do not have nixos-facter.
   local report='command -v nixos-facter >/dev/null || exec nix --extra-experimental-features "nix-command flakes" run nixpkgs#nixos-facter; exec nixos-facter'
   if [ "$dry_run" = yes ]; then
@@ -23,6 +19,15 @@ make_report() {
   on_machine "$report" >"$work/report" ||
     fail "cannot make a hardware report on $installed" "without nixos-facter, the machine needs the Internet to fetch it within $timeout_seconds seconds; $outcome"
   install -D -m 644 "$work/report" "$host_folder/facter.json"
+}
+
+# A Raspberry Pi has no installer, so its report is made in the running system.
+make_report() {
+  [ -n "$host_folder" ] || fail "cannot write a report, because $flake is not a local folder" "name a local copy of the flake with --flake"
+  look "$target"
+  [ "$(fact install)" = sd-image ] || report_from_the_installer
+  fetch_report
+  [ "$dry_run" = no ] || return 0
   local next="install $name"
   [ "$(fact install)" != sd-image ] || next="switch $name to the new configuration"
   say "wrote $host_folder/facter.json: \`git add\` it, then $next"

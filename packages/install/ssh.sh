@@ -92,3 +92,9 @@ as_typed() {
   printf '%q ' "${words[@]}"
   printf %s "$1"
 }
+
+# Prints the options with which another app reaches the machine as it is now.
+ssh_flags() {
+  [ "${ssh_options[1]}" = "$configured_port" ] || printf ' --port %s' "${ssh_options[1]}"
+  [ -z "$identity" ] || printf ' --identity %q' "$identity"
+}

@@ -2,16 +2,19 @@
 { config, ... }:
 {
   hatrack = {
-    # The machine that founds the cluster. All others join it.
-    cluster.founder = "control-1";
+    # The machine that founds the cluster. All others join it. The first `nix run .#add` fills this in.
+    cluster.founder = null;
 
-    # Public ssh keys of the administrators, who log in as root. At least one is required.
+    # Public ssh keys of the administrators, who log in as root. The first `nix run .#add` enters yours.
     base.sshKeys = [ ];
 
-    # The secrets of each host. `nix run .#init` creates these files.
+    # The secrets of each host. `nix run .#add` and `.#init` create these files.
     secrets.file = ./${config.networking.hostName}/secrets.yaml;
 
-    # The limits of hats and the identities of people. `nix run .#init` creates this file too.
+    # The limits of hats and the identities of people. They create this file too.
     society.policy = ../k8s/hats/policy.yaml;
+
+    # `hatrack run` starts commands in containers, on the devices of a hat.
+    society.runs.enable = true;
   };
 }

@@ -1,5 +1,4 @@
-# Checks that the template has only the errors that its reader has to correct. A repository that was created from the template of a
-# release must have the same errors.
+# Checks that a repository from the template of a release has only the errors that its reader has to correct.
 self:
 let
   inherit (self.inputs.nixpkgs) lib;
@@ -71,7 +70,7 @@ let
     );
 in
 lib.concatMap faults [
-  ../../template
+  ../released/374033c9/repository
   ../released/a502d5b/repository
   ../released/f8244fb/repository
 ]
