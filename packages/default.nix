@@ -1,5 +1,8 @@
 # The overlay with the packages of hatrack.
 final: _prev: {
+  # Internal. As an attribute it is evaluated once for all programs.
+  hatrackSelections = final.callPackage ./cargo { };
+
   hatrack-agent = final.callPackage ./workspace.nix {
     crate = "hatrack-agent";
     description = "Discovers the hardware of a machine and registers it in the cluster";
@@ -63,6 +66,7 @@ final: _prev: {
     description = "Brings the servers of a cluster back to a snapshot of etcd";
   };
 
+  hatrack-add = final.callPackage ./add.nix { };
   hatrack-init = final.callPackage ./init.nix { };
   hatrack-install = final.callPackage ./install.nix { };
   hatrack-mesh = final.callPackage ./mesh.nix { };

@@ -17,44 +17,42 @@ let
     ) { "host-${name}" = host.config.system.build.toplevel; }
   ) inputs.self.nixosConfigurations;
 
-  clippy = pkgs.hatrack-agent.overrideAttrs (previous: {
-    pname = "hatrack-clippy";
-    nativeBuildInputs = previous.nativeBuildInputs ++ [ pkgs.clippy ];
-    buildPhase = ''
-      runHook preBuild
-      cargo clippy --offline --workspace --all-targets -- --deny warnings
-      runHook postBuild
-    '';
-    doCheck = false;
-    installPhase = "touch $out";
-    dontFixup = true;
-  });
+  # Runs commands in the whole workspace, of which a package has only a part.
+  inWorkspace =
+    name: tools: commands:
+    pkgs.rustPlatform.buildRustPackage {
+      pname = "hatrack-${name}";
+      inherit (pkgs.hatrack) version;
+      src = inputs.self;
+      inherit cargoDeps;
+      nativeBuildInputs = tools;
+      buildPhase = commands;
+      doCheck = false;
+      installPhase = "touch $out";
+      dontFixup = true;
+    };
 
-  # Only crates whose tests need no control plane. The one that starts Debian's adb server runs in `make test`.
-  tests = pkgs.hatrack-agent.overrideAttrs (previous: {
-    pname = "hatrack-tests";
-    nativeBuildInputs = previous.nativeBuildInputs ++ [
-      pkgs.openssh
-      pkgs.openssl
-    ];
-    buildPhase = ''
-      runHook preBuild
-      cargo test --offline ${
-        lib.concatMapStringsSep " " (crate: "--package hatrack-${crate}") [
-          "api"
-          "discover"
-          "hats"
-          "ops"
-          "service"
-          "society"
-        ]
-      } -- --skip real_adb_server
-      runHook postBuild
-    '';
-    doCheck = false;
-    installPhase = "touch $out";
-    dontFixup = true;
-  });
+  cargoDeps = pkgs.rustPlatform.importCargoLock { lockFile = ../../Cargo.lock; };
+
+  clippy = inWorkspace "clippy" [ pkgs.clippy ] ''
+    cargo clippy --offline --workspace --all-targets -- --deny warnings
+  '';
+
+  # Only tests that need no control plane. The one that starts Debian's adb server runs in `make test`.
+  tests =
+    inWorkspace "tests"
+      [
+        pkgs.gitMinimal
+        pkgs.openssh
+        pkgs.openssl
+        # `script` gives a test its terminal.
+        pkgs.util-linux
+      ]
+      (
+        lib.concatMapStrings (selection: ''
+          cargo test --offline ${lib.escapeShellArgs selection} -- --skip real_adb_server
+        '') (lib.importJSON ../../packages/cargo/selections.json).tests
+      );
 
   # Known vulnerabilities of the crates in Cargo.lock. `nix flake update advisory-db` updates the list.
   advisories = pkgs.runCommand "hatrack-advisories" { nativeBuildInputs = [ pkgs.cargo-audit ]; } ''
@@ -62,14 +60,7 @@ let
     touch $out
   '';
 
-  dependencies = pkgs.hatrack-agent.overrideAttrs (previous: {
-    pname = "hatrack-dependencies";
-    nativeBuildInputs = previous.nativeBuildInputs ++ [ pkgs.cargo-deny ];
-    buildPhase = "bash tests/dependencies";
-    doCheck = false;
-    installPhase = "touch $out";
-    dontFixup = true;
-  });
+  dependencies = inWorkspace "dependencies" [ pkgs.cargo-deny ] "bash tests/dependencies";
 in
 hosts
 // {
@@ -82,6 +73,7 @@ hosts
     ;
   inherit (pkgs)
     hatrack
+    hatrack-add
     hatrack-agent
     hatrack-backup
     hatrack-dra
