@@ -1,6 +1,6 @@
 # The commands that everybody shares.
 
-SUITES = lint unit sources servers scripts released pods builds restore machines aarch64 nix boot ignored
+SUITES = lint unit sources packaged servers scripts released pods builds restore machines aarch64 nix boot ignored
 .PHONY: try check test test-all $(SUITES) crates bench pictures reference package setup rust
 .DEFAULT_GOAL := try
 # Only the command line sets it: other builds leave it in the environment.
@@ -24,15 +24,15 @@ crates: rust
 	@tests/runner/run unit servers
 
 # What hatrack costs, beside its targets. Root is needed for uevents. TOPICS=--help lists what can be measured alone.
-# Agent and plugin are built alone, as the flake builds them: the features that other programs select would add to their size.
+# The agent is built alone, as the flake builds it: the features that other programs select would add to its size.
 bench: rust setup
 	@tests/setup bench
-	cargo build --profile packaged $(addprefix --package hatrack-,operator fleet keeper lend bench) --package hatrack
+	cargo build --profile packaged $(addprefix --package hatrack-,operator dra fleet keeper lend bench) --package hatrack
 	cargo build --profile packaged --package hatrack-agent
-	cargo build --profile packaged --package hatrack-dra
 	ulimit -n "$$(ulimit -Hn)" && built="$${CARGO_TARGET_DIR:-target}/packaged" && \
 	HATRACK_AGENT="$$built/hatrack-agent" HATRACK_OPERATOR="$$built/hatrack-operator" HATRACK_FLEET="$$built/hatrack-fleet" HATRACK_LEND="$$built/hatrack-lend" \
 	HATRACK_KEEPER="$$built/hatrack-keeper" HATRACK_DRA="$$built/hatrack-dra" HATRACK_CLI="$$built/hatrack" "$$built/hatrack-bench" $(TOPICS)
+	$(if $(TOPICS),,HATRACK_FLEET="$$(realpath "$${CARGO_TARGET_DIR:-target}")/packaged/hatrack-fleet" tests/nix/run scale)
 
 # The pictures of docs/pictures.md.
 pictures: rust

@@ -1,7 +1,7 @@
 # The suites of tests, and what each of them runs. tests/runner/run starts this file for the Makefile.
 
 CHECK = lint unit sources
-TEST = $(CHECK) servers scripts
+TEST = $(CHECK) packaged servers scripts
 SLOW = released pods builds restore machines aarch64 nix boot ignored
 SETUPS = setup-released setup-machines setup-aarch64 setup-nix setup-boot
 
@@ -31,7 +31,7 @@ endif
 check: $(CHECK)
 
 # All is compiled before the suites run side by side, so that none waits for another's compiler.
-test: setup lint compile
+test: setup lint packaged compile
 	$(AGAIN) --jobs=3 --assume-old=setup servers unit scripts sources
 
 test-all: test $(SLOW)
@@ -53,6 +53,10 @@ sources:
 	$(STEP) tests/fixtures/record --check tests/fixtures/*.tree
 	$(STEP) tests/nix/digest check
 	$(STEP) tests/runner/test
+
+packaged: setup
+	$(STEP) tests/packaged
+	$(STEP) tests/crate-count
 
 servers: setup
 	$(STEP) $(CARGO_TEST) $(addprefix --test ,$(SERVERS))
@@ -90,7 +94,7 @@ aarch64: setup setup-aarch64
 	$(STEP) tests/aarch64/macos
 
 nix: setup-nix
-	$(STEP) tests/nix/run hosts home outputs tests repositories examples
+	$(STEP) tests/nix/run hosts home outputs rebuilds tests repositories examples
 
 boot: setup setup-boot
 	$(STEP) tests/nix/boot/run
