@@ -2,11 +2,14 @@
 { config, lib }:
 let
   all = lib.attrValues config.hatrack.cluster.hosts;
-  # It cannot be scraped, and would always count as down.
+  # It can neither be scraped nor send logs, and would always count as down. Its bridge may be outside the cluster.
   hasOnlyRadio =
     host:
     host.address or null == null
-    && lib.any (bridge: lib.elem host.name bridge.mesh.machines or [ ]) all;
+    && (
+      host.mesh.enable or false && host.mesh.machines == [ ]
+      || lib.any (bridge: lib.elem host.name bridge.mesh.machines or [ ]) all
+    );
 in
 rec {
   own = config.hatrack.host // import ./monitoring-facts.nix config;
@@ -15,8 +18,9 @@ rec {
 
   monitors = lib.filter (host: host.monitors or false) hosts;
   monitor = if monitors == [ ] then null else lib.head monitors;
+  isOutOfReach = !own.monitors && hasOnlyRadio (own // { inherit (config.hatrack) mesh; });
   # Whether another host monitors this one. One without an address fails an assertion.
-  isWatched = !own.monitors && monitor != null && monitor.address != null;
+  isWatched = !own.monitors && monitor != null && monitor.address != null && !isOutOfReach;
   hasLogs = monitor != null && monitor.collectsLogs;
   hasFlows = hasLogs && monitor.collectsFlows;
 

@@ -2,7 +2,12 @@
 { config, lib, ... }:
 let
   inherit (config.hatrack) host;
-  inherit (import ../../lib/monitoring.nix { inherit config lib; }) monitor monitors peers;
+  inherit (import ../../lib/monitoring.nix { inherit config lib; })
+    isOutOfReach
+    monitor
+    monitors
+    peers
+    ;
   cfg = config.hatrack.monitoring;
 in
 {
@@ -43,7 +48,7 @@ in
       message = "hatrack.monitoring.enable is set on ${host.name}, which has no fixed address for the firewalls of the other hosts: set hatrack.host.address.";
     }
     {
-      assertion = config.networking.firewall.enable && !config.networking.nftables.enable;
+      assertion = isOutOfReach || config.networking.firewall.enable && !config.networking.nftables.enable;
       message = "hatrack.monitoring of ${monitor.name} guards its ports on ${host.name} with rules for iptables: switch networking.firewall.enable on there, and networking.nftables.enable off.";
     }
   ];
