@@ -3,8 +3,15 @@
 let
   cfg = config.hatrack.ops;
   described = description: pattern: lib.types.strMatching pattern // { inherit description; };
+
+  # The owner may have loaded a credential, or name a file beside ops.toml.
+  setting = toString (cfg.settings.nats.credentials or null);
+  isOnMachine = lib.hasPrefix "/" setting && !lib.hasPrefix "/run/credentials/" setting;
+  natsCredentials = lib.defaultTo (if isOnMachine then setting else null) cfg.nats.credentialsFile;
 in
 {
+  inherit natsCredentials;
+
   # Written by `hatrack op stop`.
   unlessStopped.ConditionPathExists = "!/var/lib/hatrack-stopped";
 
@@ -27,9 +34,9 @@ in
       ExecStart = "${lib.getExe cfg.package} ${command}";
       User = user;
       Group = "hatrack-ops";
-      LoadCredential = lib.optional (cfg.nats.credentialsFile != null) "nats:${cfg.nats.credentialsFile}";
+      LoadCredential = lib.optional (natsCredentials != null) "nats:${natsCredentials}";
       # With a default, the service starts even if the secret is missing, and works without NATS.
-      SetCredential = lib.optional (cfg.nats.credentialsFile != null) "nats:\\n";
+      SetCredential = lib.optional (natsCredentials != null) "nats:\\n";
       PrivateDevices = true;
       RestrictAddressFamilies = [
         "AF_INET"

@@ -57,7 +57,7 @@ export NIX_CONFIG=${NIX_CONFIG-}$'\n''extra-experimental-features = nix-command 
 
 # The configuration of each host says which secrets it reads, and from which file: {"gpu-1": {"file": ".../secrets.yaml", "names": [...]}}
 hosts=$(nix eval --json .#nixosConfigurations --apply 'builtins.mapAttrs (_: host:
-  with host.config; hatrack.secrets.reads // {
+  with host.lazyConfig or host.config; hatrack.secrets.reads // {
     monitoring = hatrack.monitoring.secrets or { };
     proposedSigner = hatrack.ops.proposedSigner or null;
   })') ||
@@ -234,18 +234,23 @@ done
 
 random_token() { head --bytes 32 /dev/urandom | od --address-radix n --format x1 | tr --delete ' \n'; }
 
-# complete_monitoring HOST: adds the secrets of Grafana to $work/new, and lists those in $work/asked-HOST that only another service can issue.
+# complete_monitoring HOST: adds the secrets of Grafana to $work/new. Only another service can issue the other ones.
 complete_monitoring() {
   local secret asked
   while read -r secret asked; do
-    if jq --exit-status --arg secret "$secret" '(.[$secret] // "") != ""' "$work/new" >/dev/null; then continue; fi
-    if [ -n "$asked" ]; then
-      echo "  $secret: $asked" >>"$work/asked-$1"
-    else
-      random_token | jq --arg secret "$secret" --rawfile value /dev/stdin '.[$secret] = $value' "$work/new" >"$work/with-secret"
-      mv "$work/with-secret" "$work/new"
-    fi
+    if [ -n "$asked" ] || jq --exit-status --arg secret "$secret" '(.[$secret] // "") != ""' "$work/new" >/dev/null; then continue; fi
+    random_token | jq --arg secret "$secret" --rawfile value /dev/stdin '.[$secret] = $value' "$work/new" >"$work/with-secret"
+    mv "$work/with-secret" "$work/new"
   done < <(monitoring_secrets "$1")
+}
+
+# note_missing HOST FILE SECRETS: lists what the owner has yet to enter into FILE, whose content is in the file SECRETS.
+note_missing() {
+  jq --raw-output --arg name "$1" --arg file "$2" --slurpfile secrets "$3" '
+    [.[$name].entered // {} | to_entries[] | (.key / "/") as $path | select((($secrets[0] | getpath($path))? // "") == "")]
+    | select(. != [])
+    | "warning: \($name) lacks these secrets; add each with its value, with `sops edit \($file)`:", (.[] | "  \(.key): \(.value)")
+    ' <<<"$hosts" >>"$work/missing"
 }
 
 # A host gets its key before it is installed, because its secrets are encrypted for that key. The installer copies the key to the machine.
@@ -315,6 +320,7 @@ fi
 
 # The file of a host has the secrets of hosts/secrets.yaml that it needs, and its own, such as an enrollment token.
 for name in "${names[@]}"; do
+  [ "$(file_of "$name")" != shared ] || note_missing "$name" hosts/secrets.yaml "$work/all"
   [ "$(file_of "$name")" = own ] || continue
   file=hosts/$name/secrets.yaml
   if [ -f "$file" ]; then decrypt "$file" >"$work/own"; else echo '{}' >"$work/own"; fi
@@ -326,6 +332,7 @@ for name in "${names[@]}"; do
   if has_keeper "$name"; then keeper_key "$name"; fi
   if has_radio "$name"; then mesh_identity "$name"; fi
   complete_monitoring "$name"
+  note_missing "$name" "$file" "$work/new"
   # A host without secrets gets its file too, for a token that `sops set` adds later.
   if [ -f "$file" ] && jq --slurp --exit-status '.[0] == .[1]' "$work/own" "$work/new" >/dev/null; then continue; fi
   encrypt "$file" "$owners,$(cat "hosts/$name/host.pub")" json yaml <"$work/new"
@@ -363,11 +370,8 @@ if [ ${#readers[@]} -gt 0 ]; then
 fi
 jq --raw-output 'to_entries[] | select(.value.proposedSigner)
   | "no person can sign orders for \(.key); to become its first signer, add to its configuration:\n  \(.value.proposedSigner)"' <<<"$hosts" >&2
-for name in "${names[@]}"; do
-  [ -f "$work/asked-$name" ] || continue
-  say "warning: $name cannot be built until you add these lines, each with its value, with \`sops edit hosts/$name/secrets.yaml\`:"
-  cat "$work/asked-$name" >&2
-done
+jq --raw-output '.[].undeclared[]? | "warning: \(.)"' <<<"$hosts" >&2
+[ ! -f "$work/missing" ] || cat "$work/missing" >&2
 say "a machine that is not a member of Kubernetes gets its enrollment token from \`nix run .#install\`, once the founder runs"
 say "commit the new files: all secrets in them are encrypted"
 say "keep safe: $owner_key, without which neither the secrets nor the backups of \`nix run .#backup\` can be read"

@@ -18,6 +18,17 @@ let
   secretPath = import ../../lib/secret-path.nix { inherit lib; };
   checked = import ../../lib/checked-config.nix { inherit lib pkgs; };
 
+  credentials = import ../../lib/credentials.nix { inherit config lib; } {
+    inherit (cfg) settings;
+    unit = "hatrack-agent";
+    files = [
+      "api.ca"
+      "api.certificate"
+      "api.key"
+      "api.kubeconfig"
+    ];
+  };
+
   # polkit gets only the name of the unit: nothing but this regular expression keeps the agent from other units.
   polkitRule = ''
     polkit.addRule(function(action, subject) {
@@ -75,7 +86,7 @@ in
 
     settings = mkOption {
       type = types.submodule {
-        freeformType = toml.type;
+        freeformType = import ../../lib/toml-type.nix { inherit lib; };
         options.listen = mkOption {
           type = types.strMatching ".+:[0-9]+";
           default = if cfg.metricsFor == [ ] then "127.0.0.1:9470" else "[::]:9470";
@@ -120,8 +131,11 @@ in
     // lib.optionalAttrs (expected != { }) { expects = expected; };
 
     environment.etc."hatrack/agent.toml".source = checked cfg.package (
-      toml.generate "agent.toml" cfg.settings
+      toml.generate "agent.toml" credentials.settings
     );
+    hatrack.secrets.paths = lib.mapAttrs' (
+      file: lib.nameValuePair "hatrack.agent.settings.${file}"
+    ) credentials.named;
 
     users.users.hatrack = {
       isSystemUser = true;
@@ -160,8 +174,8 @@ in
         UMask = "0027";
 
         # Only root can read the UUID. On a board without SMBIOS, the agent gets an empty line and uses the serial number.
-        LoadCredential = [ "product_uuid:/sys/class/dmi/id/product_uuid" ];
-        SetCredential = [ "product_uuid:\\n" ];
+        LoadCredential = [ "product_uuid:/sys/class/dmi/id/product_uuid" ] ++ credentials.LoadCredential;
+        SetCredential = [ "product_uuid:\\n" ] ++ credentials.SetCredential;
 
         # The agent discovers devices through sysfs. Only NVML needs device nodes: nvidiactl, nvidia-uvm, one for each GPU, and
         # nvidia-caps for the events of single MIG instances.

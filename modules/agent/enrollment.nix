@@ -16,7 +16,8 @@ let
   byToken = cfg.by == "token";
   byKubelet = cfg.by == "kubelet";
 
-  # sops does not encrypt the names of secrets. A missing token is not a build error: it may come later, or not be needed any more.
+  # sops does not encrypt the names of secrets. A missing token is not a build error: it may come later, or not be needed any more. So
+  # its file is not among hatrack.secrets.paths.
   secrets = config.hatrack.secrets.file;
   secret = "enrollment-${host.name}";
   isSecret =

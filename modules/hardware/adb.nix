@@ -47,6 +47,11 @@ in
       adb-key.restartUnits = [ "adb.service" ];
     };
 
+    hatrack.secrets = {
+      asked.adb-key = null;
+      paths."hatrack.adb.keyFile" = cfg.keyFile;
+    };
+
     hatrack.adb.keyFile = lib.mkIf (config.hatrack.secrets.file != null) (
       lib.mkDefault config.sops.secrets.adb-key.path
     );

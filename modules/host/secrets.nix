@@ -15,6 +15,8 @@ in
 {
   _class = "nixos";
 
+  imports = [ ./secret-checks.nix ];
+
   options.hatrack.secrets = {
     file = lib.mkOption {
       type = lib.types.nullOr lib.types.path;
@@ -38,7 +40,7 @@ in
       type = lib.types.attrsOf lib.types.anything;
       readOnly = true;
       internal = true;
-      description = "Names of the secrets that `nix run .#init` puts into the file of the host.";
+      description = "For `nix run .#init`: the file of the host, the names of its secrets, and what the owner must add.";
       default = {
         file = if cfg.file == null then null else toString cfg.file;
         names = lib.optionals (cfg.file != null) (
@@ -46,7 +48,8 @@ in
             lib.filter (secret: secret.sopsFile == cfg.file) (lib.attrValues config.sops.secrets)
           )
         );
-      };
+      }
+      // cfg.owed;
     };
   };
 

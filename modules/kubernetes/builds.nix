@@ -185,6 +185,10 @@ in
     # containerd reads them at each pull.
     systemd.tmpfiles.settings."10-hatrack-builds".${hostsPath}."L+".argument = "${hostsFile}";
 
+    hatrack.secrets.paths = lib.mkIf (applies && hasKeys) {
+      "hatrack.society.builds.s3.credentialsFile" = cfg.s3.credentialsFile;
+    };
+
     systemd.services.hatrack-builds = lib.mkIf applies (
       lib.mkMerge [
         (controller {

@@ -143,6 +143,13 @@ in
       })
     );
 
+    hatrack.secrets = {
+      asked.k3s-agent-token = null;
+      asked.k3s-token = null;
+      paths."hatrack.k3s.agentTokenFile" = lib.mkIf serves cfg.agentTokenFile;
+      paths."hatrack.k3s.tokenFile" = cfg.tokenFile;
+    };
+
     hatrack.k3s = {
       tokenFile = lib.mkIf (config.hatrack.secrets.file != null) (
         lib.mkDefault config.sops.secrets.${joinSecret}.path

@@ -23,6 +23,17 @@ let
     }
   ];
 
+  credentials = import ../../lib/credentials.nix { inherit config lib; } {
+    inherit (cfg) settings;
+    unit = "hatrack-operator";
+    files = [
+      "api.kubeconfig"
+      "nats.certificate-authority"
+      "nats.credentials"
+    ];
+    always = [ "nats.credentials" ];
+  };
+
   access = import ../../lib/client-certificate.nix { inherit lib pkgs; } {
     user = "operator";
     unit = "hatrack-operator.service";
@@ -41,7 +52,7 @@ in
 
     settings = mkOption {
       type = types.submodule {
-        freeformType = toml.type;
+        freeformType = import ../../lib/toml-type.nix { inherit lib; };
         options.listen = mkOption {
           type = types.strMatching ".+:[0-9]+";
           default = "127.0.0.1:9471";
@@ -71,8 +82,11 @@ in
     hatrack.operator.settings.api.kubeconfig =
       lib.mkDefault "/run/credentials/hatrack-operator.service/kubeconfig";
     environment.etc."hatrack/operator.toml".source = checked cfg.package (
-      toml.generate "operator.toml" cfg.settings
+      toml.generate "operator.toml" credentials.settings
     );
+    hatrack.secrets.paths = lib.mapAttrs' (
+      file: lib.nameValuePair "hatrack.operator.settings.${file}"
+    ) credentials.named;
 
     systemd.services.hatrack-operator-access = access.service;
     systemd.timers.hatrack-operator-access = access.timer;
@@ -98,7 +112,8 @@ in
 
         # The operator stores nothing on the machine: it reads its state from the API server.
         DynamicUser = true;
-        LoadCredential = "kubeconfig:${access.kubeconfig}";
+        LoadCredential = [ "kubeconfig:${access.kubeconfig}" ] ++ credentials.LoadCredential;
+        inherit (credentials) SetCredential;
         PrivateDevices = true;
         PrivateUsers = true;
         ProcSubset = "pid";

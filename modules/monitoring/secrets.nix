@@ -7,13 +7,6 @@ let
   sopsFile = config.hatrack.secrets.file;
 
   fromSops = lib.filterAttrs (_: secret: secret.file == null) secrets;
-  # sops does not encrypt the names of secrets. A missing file has its own assertion.
-  isMissing =
-    name:
-    builtins.pathExists sopsFile
-    && !lib.any (line: builtins.match "[[:space:]]*\"?${name}\"?:.*" line != null) (
-      lib.splitString "\n" (builtins.readFile sopsFile)
-    );
   fileOf =
     name: secret: if secret.file != null then secret.file else config.sops.secrets.${name}.path or "";
 
@@ -49,15 +42,16 @@ in
 
   config = {
     assertions = lib.mapAttrsToList (name: secret: {
-      assertion = sopsFile != null && !isMissing name;
-      message =
-        if sopsFile == null then
-          "hatrack.monitoring.${secret.option} of ${host.name} is not set: set hatrack.secrets.file to a sops file with the secret ${name}, or set the option to a file on the machine."
-        else if secret.asked == null then
-          "hatrack.secrets.file of ${host.name} lacks the secret ${name}: run `nix run .#init`."
-        else
-          "hatrack.secrets.file of ${host.name} lacks the secret ${name}: run `sops edit hosts/${host.name}/secrets.yaml`, and enter ${secret.asked} under that name.";
+      assertion = sopsFile != null;
+      message = "hatrack.monitoring.${secret.option} of ${host.name} is not set: set hatrack.secrets.file to a sops file with the secret ${name}, or set the option to a file on the machine.";
     }) fromSops;
+
+    hatrack.secrets = {
+      asked = lib.mapAttrs (_: secret: secret.asked) fromSops;
+      paths = lib.mapAttrs' (
+        _: secret: lib.nameValuePair "hatrack.monitoring.${secret.option}" secret.file
+      ) secrets;
+    };
 
     sops.secrets = lib.mkIf (sopsFile != null) (
       lib.mapAttrs (_: secret: { restartUnits = [ "${secret.service}.service" ]; }) fromSops

@@ -138,6 +138,11 @@ in
       keeper-key.restartUnits = [ "hatrack-keeper.service" ];
     };
 
+    hatrack.secrets = {
+      asked.keeper-key = null;
+      paths."hatrack.ops.keeper.keyFile" = cfg.keyFile;
+    };
+
     hatrack.ops = {
       enable = true;
       keeper.policy = {

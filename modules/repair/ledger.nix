@@ -80,6 +80,8 @@ in
       // lib.optionalAttrs (cfg.remote != null) { inherit (cfg) remote; };
     };
 
+    hatrack.secrets.paths."hatrack.ops.ledger.sshKeyFile" = cfg.sshKeyFile;
+
     users.users.hatrack-ledger = ops.user // {
       inherit home;
     };

@@ -226,6 +226,12 @@ in
         lib.mapAttrs (_: _: { restartUnits = [ "hatrack-mesh.service" ]; }) fromSops
       );
 
+      hatrack.secrets = {
+        asked = lib.mapAttrs (_: _: null) secretFiles;
+        paths."hatrack.mesh.identityFile" = cfg.identityFile;
+        paths."hatrack.mesh.passphraseFile" = cfg.passphraseFile;
+      };
+
       environment.systemPackages = [ cfg.package ];
 
       # Its members can send by radio, past the bridge's check of expiry. So it is not hatrack-ops, which has the personas.

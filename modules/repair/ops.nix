@@ -55,6 +55,8 @@ let
     ]
   );
   port = "9472";
+
+  authority = cfg.settings.nats.certificate-authority or null;
 in
 {
   _class = "nixos";
@@ -137,7 +139,7 @@ in
     };
 
     settings = mkOption {
-      type = types.submodule { freeformType = toml.type; };
+      type = types.submodule { freeformType = import ../../lib/toml-type.nix { inherit lib; }; };
       default = { };
       example = {
         agent.api-away-after = "10m";
@@ -154,6 +156,11 @@ in
       }
     ];
 
+    # Several services share the settings, so these cannot name the credential of one.
+    warnings =
+      lib.optional (import ../../lib/only-root-reads.nix { inherit config lib; } authority)
+        "only root can read ${authority}, the CA of NATS, so the repair services of ${host.name} cannot connect: give that secret `mode = \"0444\";`.";
+
     hatrack.ops.settings = {
       inherit (cfg) signers workspace;
       machine = host.name;
@@ -167,6 +174,17 @@ in
         inherit (cfg.nats) url;
       }
       // lib.optionalAttrs (cfg.nats.credentialsFile != null) { credentials = cfg.nats.credentialsFile; };
+    };
+
+    hatrack.secrets.paths = {
+      ${
+        if cfg.nats.credentialsFile != null then
+          "hatrack.ops.nats.credentialsFile"
+        else
+          "hatrack.ops.settings.nats.credentials"
+      } =
+        ops.natsCredentials;
+      "hatrack.ops.settings.nats.certificate-authority" = authority;
     };
 
     environment.etc."hatrack/ops.toml".source = checked;

@@ -90,7 +90,7 @@ let
   # Loopback is open to personas. firstaid is hatrack's own script.
   exposesNats =
     nats.url != null
-    && nats.credentialsFile == null
+    && ops.natsCredentials == null
     && (
       config.services.nats.enable or false
       || builtins.match "[a-z]+://(localhost|127[.][0-9.]+|[[]::1])(:.*)?" nats.url != null
@@ -239,6 +239,13 @@ in
         // lib.optionalAttrs (persona.spiffeID != null) { spiffe-id = persona.spiffeID; }
       );
     };
+
+    hatrack.secrets.paths = lib.concatMapAttrs (
+      name: persona:
+      lib.mapAttrs' (
+        variable: lib.nameValuePair "hatrack.personas.${name}.credentials.${variable}"
+      ) persona.credentials
+    ) personas;
 
     users.groups = each (userOf "") (_: _: { });
     users.users = each (userOf "") (name: _: ops.user // { group = userOf name; });

@@ -146,7 +146,7 @@ lib.mapAttrs' (name: lib.nameValuePair "monitoring/${name}") {
     )
   );
   "init.json" = builtins.toJSON {
-    inherit (hosts.control-1.hatrack.secrets.reads) names;
+    inherit (hosts.control-1.hatrack.secrets.reads) entered names;
     monitoring = hosts.control-1.hatrack.monitoring.secrets;
   };
 }
