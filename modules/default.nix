@@ -9,6 +9,7 @@ let
     builds = ./kubernetes/builds.nix;
     cilium = ./kubernetes/cilium.nix;
     cluster = ./host/cluster.nix;
+    commands = ./host/commands.nix;
     control-plane = ./classes/control-plane.nix;
     coral = ./hardware/coral.nix;
     disk-replacement = ./host/disk-replacement.nix;
@@ -27,6 +28,7 @@ let
     manifests = ./kubernetes/manifests.nix;
     mesh = ./repair/mesh.nix;
     monitoring = ./monitoring/monitoring.nix;
+    nats = ./repair/nats.nix;
     nvidia = ./hardware/nvidia.nix;
     operations = ./repair/operations.nix;
     operator = ./kubernetes/operator.nix;

@@ -133,6 +133,11 @@ let
     url = "https://tailnet.example.org";
   };
 
+  natsServer = {
+    enable = true;
+    accounts = ./nats-accounts/nats-accounts.conf;
+  };
+
   nkey = "U${lib.strings.replicate 55 "A"}";
 
   # A valid monitoring host, with further options of hatrack.monitoring.
@@ -216,7 +221,7 @@ let
     "a topic that was not entered".worker = {
       hatrack.monitoring = monitoring { notify.ntfy.enable = true; };
       hatrack.secrets.file = ../../hosts/gpu-1/secrets.yaml;
-      __words = "lacks the secret notify-ntfy-url: run `sops edit hosts/subject/secrets.yaml`, and enter the URL";
+      __words = "lacks the secret notify-ntfy-url: run `sops edit hosts/gpu-1/secrets.yaml`, and enter the URL";
     };
     "a phone number with spaces".worker = {
       hatrack.monitoring = monitoring {
@@ -674,6 +679,28 @@ let
     "secrets that are not encrypted".worker = {
       hatrack.secrets.file = ./report-without-disks.json;
       __words = "is not encrypted by sops";
+    };
+    "a NATS server without accounts".worker = {
+      hatrack.ops.nats.server.enable = true;
+      __words = "hatrack.ops.nats.server.accounts of subject names no file that exists";
+    };
+    "a NATS server with another file than that of nsc".worker = {
+      hatrack.ops.nats.server = natsServer // {
+        accounts = ./report-without-disks.json;
+      };
+      __words = "lacks the operator or the system account";
+    };
+    "a NATS server that would refuse its own machine".worker = {
+      hatrack.ops.enable = true;
+      hatrack.ops.nats.server = natsServer;
+      hatrack.ops.nats.url = "nats://10.0.0.2:4222";
+      __words = "admits only its users: set hatrack.ops.nats.credentialsFile";
+    };
+    "a NATS server that would refuse its operator".control-plane = {
+      hatrack.operator.settings.nats.url = "nats://10.0.0.2:4222";
+      hatrack.ops.nats.server = natsServer;
+      hatrack.ops.nats.url = "nats://10.0.0.2:4222";
+      __words = "admits only its users: set hatrack.operator.settings.nats.credentials";
     };
     "a missing HatPolicy".control-plane = {
       hatrack.society.policy = ./no-policy.yaml;
@@ -1489,11 +1516,23 @@ let
         ];
         hosts = {
           founder = founder // {
-            modules = founder.modules ++ [ { hatrack.mesh.machines = [ "shed" ]; } ];
+            modules = founder.modules ++ [
+              { hatrack.mesh.machines = [ "shed" ]; }
+              { hatrack.monitoring = monitoring { logs = true; }; }
+            ];
           };
           shed = {
             class = "phone-orchestrator";
             system = "x86_64-linux";
+            modules = [
+              root
+              { networking.nftables.enable = true; }
+            ];
+          };
+          hut = {
+            class = "phone-orchestrator";
+            system = "x86_64-linux";
+            modules = [ { hatrack.mesh.bridge = "outside"; } ];
           };
         };
       };
@@ -1505,6 +1544,13 @@ let
     ++ lib.optional (
       (import ../../lib/monitoring.nix { inherit config lib; }).peers != [ ]
     ) "a machine with only a radio is monitored"
+    ++ map (message: "a machine with only a radio is told: ${message}") (
+      hosts.shed.config.warnings
+      ++ lib.filter (lib.hasInfix "monitoring") (failing hosts.shed.config.assertions)
+    )
+    ++ lib.optional (
+      hosts.hut.config.hatrack.agent.metricsFor != [ ]
+    ) "a machine with only a radio opens its metrics"
     ++ lib.optional (
       !lib.any (lib.hasInfix "ignores the reports of shed") config.warnings
     ) "an operator ignores reports without a warning";

@@ -49,10 +49,24 @@ let
     };
   };
 
+  # The server of docs/mesh.md.
+  withNats = {
+    sops.secrets.nats = { };
+    hatrack.operator.settings.nats = {
+      url = "nats://10.0.0.1:4222";
+      credentials = "/run/secrets/nats";
+    };
+    hatrack.ops.nats.server = {
+      enable = true;
+      accounts = ./nats-accounts/nats-accounts.conf;
+    };
+  };
+
   extended = host: module: self.nixosConfigurations.${host}.extendModules { modules = [ module ]; };
   serverHost = extended "control-1" settings;
   server = serverHost.config;
   writer = (extended "phones-1" connected).config;
+  nats = (extended "control-1" withNats).config;
 
   units =
     pattern: config:
@@ -71,7 +85,7 @@ inFolder "repair" (
       import ./ours.nix { inherit lib; } serverHost.options.security.polkit.extraConfig
     );
     "init.json" = builtins.toJSON {
-      inherit (server.hatrack.secrets.reads) names;
+      inherit (server.hatrack.secrets.reads) entered names undeclared;
       inherit (server.hatrack.ops) proposedSigner;
     };
     # In the format of sysusers.d(5).
@@ -87,6 +101,14 @@ inFolder "repair" (
   units "hatrack-(ledger|op)[-.].*" writer
   // {
     "ops.json" = builtins.toJSON writer.hatrack.ops.settings;
+  }
+)
+// inFolder "nats" (
+  units "hatrack-operator.service" nats
+  // {
+    "init.json" = builtins.toJSON { inherit (nats.hatrack.secrets.reads) entered names; };
+    "nats.json" = builtins.toJSON nats.services.nats.settings;
+    "ports.json" = builtins.toJSON nats.networking.firewall.allowedTCPPorts;
   }
 )
 // lib.concatMapAttrs (

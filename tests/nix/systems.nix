@@ -58,6 +58,12 @@ let
     personas.otto.command = [ "true" ];
   };
 
+  nats.hatrack.ops.nats = {
+    credentialsFile = "/run/nats";
+    server.accounts = ./nats-accounts/nats-accounts.conf;
+    server.enable = true;
+  };
+
   monitoring.hatrack.monitoring = {
     enable = true;
     flows = true;
@@ -164,6 +170,7 @@ let
         (static "a0:36:9f:12:34:56")
         computers
         repair
+        nats
         updates
         {
           hatrack = {
