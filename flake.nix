@@ -53,6 +53,7 @@
       packages = withMac [ "default" "hatrack" "hatrack-lend" ] (pkgs: {
         inherit (pkgs)
           hatrack
+          hatrack-add
           hatrack-agent
           hatrack-backup
           hatrack-dra
@@ -95,7 +96,9 @@
             meta.description = description;
           })
           {
+            add = "Describe a machine, install it and join it to the cluster";
             backup = "Save the state of the cluster, encrypted for its owners";
+            check = "Evaluate the hosts of the flake, one by one";
             init = "Create the keys and secrets of a cluster";
             install = "Install a host of the flake over ssh";
             netboot = "Install machines that start from the network";

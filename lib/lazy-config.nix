@@ -25,7 +25,9 @@ let
   # The same for a tree of options, so that `tree ? a.b` does not evaluate `set` either.
   forwardTree =
     tree: set:
-    lib.mapAttrs (name: node: if lib.isOption node then set.${name} else forwardTree node set.${name}) tree;
+    lib.mapAttrs (
+      name: node: if lib.isOption node then set.${name} else forwardTree node set.${name}
+    ) tree;
   withNixos = options: lib.recursiveUpdateUntil (_: _: lib.isOption) options ofNixos;
 
   # The groups of options that lead to `decided`. Those have the values of `own`, and their neighbours the values of `whole`.
@@ -84,6 +86,7 @@ let
   # An evaluation cannot be given its own `options`, because its result depends on them. So each learns the names from the one before.
   own = evaluate (evaluate ofHatrack);
 
-  config = own.config // forward ofNixos host.config // withDecided decided ofNixos own.config host.config;
+  config =
+    own.config // forward ofNixos host.config // withDecided decided ofNixos own.config host.config;
 in
 config

@@ -1,4 +1,4 @@
-# `nix run .#update`, `.#netboot` and `.#power`, each with the programs that it calls.
+# `nix run .#check`, `.#update`, `.#netboot` and `.#power`, each with the programs that it calls.
 { pkgs, installer }:
 let
   inherit (pkgs) lib;
@@ -8,6 +8,7 @@ let
     name: programs: setup:
     pkgs.writeShellScriptBin "hatrack-${name}" ''
       export PATH=${lib.makeBinPath ([ pkgs.nix ] ++ programs)}:$PATH:${pkgs.openssh}/bin
+      ${import ./own-access.nix}
       ${setup}
       exec ${lib.getExe pkgs.hatrack-fleet} ${name} "$@"
     '';
@@ -21,7 +22,10 @@ let
   ];
 in
 {
-  hatrack-netboot = command "netboot" (netboot ++ power) "export HATRACK_INSTALLER=${installer}";
+  hatrack-check = command "check" [ ] "";
+  hatrack-netboot = command "netboot" (netboot ++ power) ''
+    export HATRACK_INSTALLER=${installer} HATRACK_NIXOS_RELEASE=${lib.trivial.release}
+  '';
   hatrack-power = command "power" power "";
   hatrack-update = command "update" [ pkgs.kubectl ] "";
 }

@@ -22,9 +22,18 @@ let
   withTripwire = host: host // { modules = host.modules ++ [ tripwire ]; };
 
   # Each host of systems.nix in a cluster with the one that monitors, and the example.
-  descriptions = lib.concatMapAttrs (
-    system: lib.mapAttrs' (name: lib.nameValuePair "${name}-${system}")
-  ) (import ./systems.nix (self // { lib = self.lib // { mkHost = lib.flip removeAttrs [ "name" ]; }; }));
+  descriptions =
+    lib.concatMapAttrs (system: lib.mapAttrs' (name: lib.nameValuePair "${name}-${system}"))
+      (
+        import ./systems.nix (
+          self
+          // {
+            lib = self.lib // {
+              mkHost = lib.flip removeAttrs [ "name" ];
+            };
+          }
+        )
+      );
   example = import ../../hosts self.inputs;
   wired =
     self.lib.mkCluster { hosts = lib.mapAttrs (_: withTripwire) descriptions; }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
@@ -10,11 +11,29 @@ use hatrack_api::cluster_node::Class;
 use hatrack_service::error::{WithHint as _, refusal};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use tokio::process::Command;
 
 use crate::process::{Failed, command, nix, output};
 
-/// Leaves out the hosts that are not hatrack's.
-const FACTS: &str = "builtins.mapAttrs (_: host: host.config.hatrack.fleet or null)";
+/// Leaves out the hosts that are not hatrack's. Those of an older hatrack have no `lazyConfig`.
+const FACTS: &str = "builtins.mapAttrs (_: host:
+    let facts = (host.lazyConfig or host.config).hatrack.fleet or null;
+    in if facts == null then null else facts // { release = host.lib.trivial.release or host.config.system.nixos.release; })";
+
+pub const FIRST_HOST_HINT: &str = "`nix run .#add -- control-1 root@ADDRESS` adds the first machine";
+
+#[derive(clap::Args)]
+pub struct Evaluations {
+    /// How many hosts to evaluate at a time. Each takes up to 2 GB of memory
+    #[arg(long, env = "HATRACK_EVALUATIONS", hide_env_values = true, value_name = "NUMBER", default_value = "2")]
+    evaluations: NonZeroUsize,
+}
+
+impl Evaluations {
+    pub fn get(&self) -> usize {
+        self.evaluations.get()
+    }
+}
 
 pub struct Flake {
     pub reference: String,
@@ -30,6 +49,8 @@ pub struct Host {
     pub name: String,
     pub class: Class,
     pub system: String,
+    /// Of NixOS.
+    pub release: Option<String>,
     pub address: Option<IpAddr>,
     /// Whether the system gives itself that address, in place of DHCP.
     #[serde(default)]
@@ -76,27 +97,18 @@ pub struct System {
 
 impl Flake {
     pub async fn read(reference: String) -> Result<Self> {
-        let hosts = evaluate(&["--apply", FACTS, &format!("{reference}#nixosConfigurations")]).await;
-        let hint = match hosts.as_ref().err().and_then(anyhow::Error::downcast_ref::<std::io::Error>) {
-            Some(error) if error.kind() == std::io::ErrorKind::NotFound => "install Nix, and put it on the PATH",
-            _ => "run this in the repository of the cluster, or name it with --flake; `git add` new files",
-        };
-        let hosts: BTreeMap<String, Option<Host>> = hosts.context("cannot read the hosts of the flake").hint(hint)?;
+        let hosts: BTreeMap<String, Option<Host>> = of_all_hosts(&reference, FACTS).await?;
         let hosts = hosts.into_iter().filter_map(|(attribute, host)| Some(Host { attribute, ..host? })).collect();
         Ok(Self { reference, hosts })
     }
 
     /// The hosts with these names, each once.
     pub fn named(&self, names: &[String]) -> Result<Vec<&Host>> {
-        let known: Vec<_> = self.hosts.iter().map(|host| host.name.as_str()).collect();
-        if let Some(name) = names.iter().find(|name| !known.contains(&name.as_str())) {
-            let hint = format!("its hosts are {}; `git add` new ones", known.join(", "));
-            return Err(refusal(format!("the flake has no host {name}"), hint));
-        }
+        check_names(names, &self.hosts.iter().map(|host| host.name.as_str()).collect::<Vec<_>>())?;
         Ok(self.hosts.iter().filter(|host| names.contains(&host.name)).collect())
     }
 
-    /// Evaluates one system. All of them in one process would take a gigabyte each.
+    /// Evaluates one system. Nix frees little, so all of them in one process would take a gigabyte each.
     pub async fn system_of(&self, host: &Host) -> Result<System> {
         evaluate(&[&format!("{}#nixosConfigurations.{}.config.hatrack.trial.system", self.reference, host.attribute)])
             .await
@@ -138,8 +150,39 @@ fn without_values(error: anyhow::Error) -> anyhow::Error {
     })
 }
 
-async fn evaluate<T: DeserializeOwned>(arguments: &[&str]) -> Result<T> {
+/// The names in `nixosConfigurations`. No host is evaluated for them.
+pub async fn attributes(reference: &str) -> Result<Vec<String>> {
+    of_all_hosts(reference, "builtins.attrNames").await
+}
+
+/// Refuses a name that is not among those of the hosts.
+pub fn check_names(names: &[String], known: &[&str]) -> Result<()> {
+    let Some(name) = names.iter().find(|name| !known.contains(&name.as_str())) else { return Ok(()) };
+    let hint = match known {
+        [] => FIRST_HOST_HINT.to_owned(),
+        _ => format!("its hosts are {}; `git add` new ones", known.join(", ")),
+    };
+    Err(refusal(format!("the flake has no host {name}"), hint))
+}
+
+/// Applies a function of Nix to `nixosConfigurations`.
+async fn of_all_hosts<T: DeserializeOwned>(reference: &str, function: &str) -> Result<T> {
+    let value = evaluate(&["--apply", function, &format!("{reference}#nixosConfigurations")]).await;
+    let hint = match value.as_ref().err().and_then(anyhow::Error::downcast_ref::<std::io::Error>) {
+        Some(error) if error.kind() == std::io::ErrorKind::NotFound => "install Nix, and put it on the PATH",
+        _ => "run this in the repository of the cluster, or name it with --flake; `git add` new files",
+    };
+    value.context("cannot read the hosts of the flake").hint(hint)
+}
+
+/// `nix eval` for JSON, which leaves the flake as it is.
+pub fn nix_eval() -> Command {
     let mut nix = nix();
-    nix.args(["eval", "--json", "--no-write-lock-file", "--no-warn-dirty"]).args(arguments).stderr(Stdio::inherit());
-    serde_json::from_str(&output(&mut nix).await?).context("the flake has another version of hatrack")
+    nix.args(["eval", "--json", "--no-write-lock-file", "--no-warn-dirty"]);
+    nix
+}
+
+async fn evaluate<T: DeserializeOwned>(arguments: &[&str]) -> Result<T> {
+    let json = output(nix_eval().args(arguments).stderr(Stdio::inherit())).await?;
+    serde_json::from_str(&json).context("the flake has another version of hatrack")
 }

@@ -1,5 +1,6 @@
-//! `nix run .#update`, `.#netboot` and `.#power`. The program runs with the owner's keys, and ends when it is done.
+//! `nix run .#check`, `.#update`, `.#netboot` and `.#power`. The program runs with the owner's keys, and ends when it is done.
 
+mod check;
 mod cluster;
 mod flake;
 mod netboot;
@@ -7,6 +8,7 @@ mod power;
 mod process;
 #[cfg(test)]
 mod reference;
+mod release;
 mod terminal;
 mod update;
 
@@ -17,11 +19,11 @@ use hatrack_service::program;
 
 use crate::flake::Flake;
 
-/// Updates, network installation and power for the hosts of a flake
+/// Checks, updates, network installation and power for the hosts of a flake
 ///
-/// `nix run .#update`, `.#netboot` and `.#power` start these commands.
+/// `nix run .#check`, `.#update`, `.#netboot` and `.#power` start these commands.
 ///
-/// Exit status: 0 if all was done, 1 if a machine failed, 2 if nothing was begun.
+/// Exit status: 0 if all was done, 1 if a host or its machine failed, 2 if nothing was begun.
 #[derive(Parser)]
 #[command(version)]
 struct Arguments {
@@ -34,6 +36,7 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
+    Check(check::Options),
     Update(update::Options),
     Netboot(netboot::Options),
     Power(power::Options),
@@ -44,11 +47,11 @@ async fn main() -> ExitCode {
     let Arguments { flake, command } = Arguments::parse();
     _ = rustls::crypto::ring::default_provider().install_default();
     let done = async {
-        let flake = Flake::read(flake).await?;
         match command {
-            Command::Update(options) => Box::pin(update::run(&flake, &options)).await,
-            Command::Netboot(options) => Box::pin(netboot::run(&flake, &options)).await,
-            Command::Power(options) => Box::pin(power::run(&flake, &options)).await,
+            Command::Check(options) => check::run(&flake, &options).await,
+            Command::Update(options) => Box::pin(update::run(&Flake::read(flake).await?, &options)).await,
+            Command::Netboot(options) => Box::pin(netboot::run(&Flake::read(flake).await?, &options)).await,
+            Command::Power(options) => Box::pin(power::run(&Flake::read(flake).await?, &options)).await,
         }
     };
     program::exit_code(done.await, |_| None)

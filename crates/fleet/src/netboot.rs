@@ -12,6 +12,7 @@ mod report;
 mod stages;
 mod unknown_hosts;
 
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::pin::pin;
 use std::process::ExitCode;
@@ -25,8 +26,9 @@ use self::guards::Candidate;
 use self::interface::Interface;
 use self::mac_filter::MacFilter;
 use crate::cluster::{ACCESS_HINT, Cluster, Members};
-use crate::flake::{Flake, Host};
+use crate::flake::{FIRST_HOST_HINT, Flake, Host};
 use crate::power::{self, Request};
+use crate::release::Release;
 use crate::terminal::{Keyboard, count, list, say};
 
 /// Install machines that start from the network
@@ -53,9 +55,15 @@ pub struct Options {
     /// Check the hosts and print the plan; start no server
     #[arg(long)]
     dry_run: bool,
+    /// How many machines to install at a time. Each takes up to 2 GB of memory while its host is evaluated
+    #[arg(long, value_name = "NUMBER", default_value = "4")]
+    installations: NonZeroUsize,
     /// The folder with ipxe.efi, kernel, initrd and cmdline; `nix run .#netboot` supplies it
     #[arg(long, env = "HATRACK_INSTALLER", hide_env_values = true, value_name = "DIR")]
     installer: PathBuf,
+    /// The release of NixOS for --new, if the flake has no host that tells it; `nix run .#netboot` supplies it
+    #[arg(long, env = "HATRACK_NIXOS_RELEASE", hide_env_values = true, value_name = "YY.MM")]
+    nixos_release: Option<Release>,
     /// Options of `nix run .#install`, such as --disk-key FILE
     #[arg(last = true, value_name = "OPTION")]
     install: Vec<String>,
@@ -79,6 +87,13 @@ async fn members() -> Result<Members> {
 
 async fn describe_new(flake: &Flake, options: &Options, interface: Interface) -> Result<ExitCode> {
     let folder = flake.folder()?;
+    let newest = flake.hosts.iter().filter_map(|host| host.release.as_ref()?.parse().ok()).max();
+    let release = newest.or(options.nixos_release).ok_or_else(|| {
+        refusal("no host of the flake tells its release of NixOS", "use `nix run .#netboot`, or pass --nixos-release")
+    })?;
+    if flake.hosts.is_empty() {
+        say(format!("The flake has no control plane yet, and --new describes only workers: {FIRST_HOST_HINT}."));
+    }
     let asked = members().await;
     // Without the cluster, any host of the flake may be at work.
     let known = match &asked {
@@ -96,7 +111,8 @@ async fn describe_new(flake: &Flake, options: &Options, interface: Interface) ->
         return Ok(ExitCode::SUCCESS);
     }
     let mut server = BootServer::open(interface, MacFilter::AllBut(known), &options.installer).await?;
-    let names = unknown_hosts::describe(&mut server, &folder, &flake.hosts, &asked.unwrap_or_default()).await?;
+    let names =
+        unknown_hosts::describe(&mut server, &folder, release, &flake.hosts, &asked.unwrap_or_default()).await?;
     server.close().await?;
     if !names.is_empty() {
         if !hatrack_service::text::read(&folder.join("flake.nix")).is_ok_and(|text| text.contains("readHosts")) {
@@ -171,7 +187,8 @@ async fn install(flake: &Flake, options: &Options, interface: Interface) -> Resu
     }
     confirm(&mut keyboard, &candidates).await?;
 
-    let results = Batch::new(&flake.reference, &options.install)?.install(&candidates, options.is_for_restore()).await;
+    let batch = Batch::new(&flake.reference, &options.install, options.installations)?;
+    let results = batch.install(&candidates, options.is_for_restore()).await;
     let is_installed = |name: &str| results.iter().any(|(host, result)| *host == name && result.is_ok());
     let missing: Vec<_> = hosts.iter().map(|host| host.name.as_str()).filter(|name| !is_installed(name)).collect();
     say(format!("Installed {} of {}.", hosts.len() - missing.len(), count(hosts.len(), "machine")));

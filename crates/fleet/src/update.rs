@@ -32,12 +32,11 @@ use self::plan::{Plan, Strategy, Survey};
 use self::remote::Remote;
 use self::rollout::{Backend as _, Rollout, Timing};
 use crate::cluster::{ACCESS_HINT, Cluster, Cordon};
-use crate::flake::Flake;
+use crate::flake::{Evaluations, Flake};
 use crate::process::{nix, output};
+use crate::release;
 use crate::terminal::{Keyboard, Progress, count, say};
 
-/// An evaluation takes about a gigabyte.
-const EVALUATIONS: usize = 2;
 const CONNECTIONS: usize = 8;
 
 /// Bring the machines to the systems of the flake
@@ -84,6 +83,8 @@ pub struct Options {
     /// How long a storage machine waits until Longhorn's volumes can spare it
     #[arg(long, value_name = "TIME", default_value = "1h", value_parser = duration)]
     volume_timeout: Duration,
+    #[command(flatten)]
+    evaluations: Evaluations,
 }
 
 fn duration(text: &str) -> Result<Duration, &'static str> {
@@ -96,6 +97,7 @@ fn duration(text: &str) -> Result<Duration, &'static str> {
 pub async fn run(flake: &Flake, options: &Options) -> Result<ExitCode> {
     flake.named(&options.names)?;
     flake.named(&options.skip)?;
+    release::warn(flake.hosts.iter().filter_map(|host| host.release.as_deref()));
     let cluster = &Cluster::connect().await?;
     let members = &cluster.members().await.hint(ACCESS_HINT)?;
     let lease = &UpdateLease::new(cluster.leases());
@@ -139,7 +141,7 @@ async fn make_plan(flake: &Flake, options: &Options, remote: &Remote<'_>) -> Res
     say(format!("Evaluating {}", count(chosen.len(), "host")));
     let systems: BTreeMap<_, _> = stream::iter(chosen)
         .map(async |host| anyhow::Ok((host.name.clone(), flake.system_of(host).await?)))
-        .buffer_unordered(EVALUATIONS)
+        .buffer_unordered(options.evaluations.get())
         .try_collect()
         .await?;
     let machines = stream::iter(flake.hosts.iter().filter(|host| host.is_server || is_chosen(&host.name)))

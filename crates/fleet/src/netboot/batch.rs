@@ -3,6 +3,7 @@
 use std::cell::Cell;
 use std::fs::{self, File};
 use std::io::Write as _;
+use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -15,7 +16,6 @@ use super::guards::Candidate;
 use crate::process::{command, output, ssh, within};
 use crate::terminal::{Progress, say};
 
-const AT_ONCE: usize = 4;
 /// For the founder's kubeconfig. `install` limits its own waits.
 const ANSWER: Duration = Duration::from_mins(2);
 const KUBECONFIG: &str = "/etc/rancher/k3s/k3s.yaml";
@@ -24,6 +24,7 @@ pub struct Batch<'a> {
     flake: &'a str,
     /// Further arguments of `install`.
     arguments: &'a [String],
+    at_once: NonZeroUsize,
     /// For logs and host keys. It stays.
     folder: PathBuf,
     progress: Progress,
@@ -31,10 +32,17 @@ pub struct Batch<'a> {
 }
 
 impl<'a> Batch<'a> {
-    pub fn new(flake: &'a str, arguments: &'a [String]) -> Result<Self> {
+    pub fn new(flake: &'a str, arguments: &'a [String], at_once: NonZeroUsize) -> Result<Self> {
         let folder =
             tempfile::Builder::new().prefix("hatrack-netboot-").tempdir().context("cannot create a folder for logs")?;
-        Ok(Self { flake, arguments, folder: folder.keep(), progress: Progress::new(), has_failed: Cell::new(false) })
+        Ok(Self {
+            flake,
+            arguments,
+            at_once,
+            folder: folder.keep(),
+            progress: Progress::new(),
+            has_failed: Cell::new(false),
+        })
     }
 
     /// Installs the founder first and alone. Nothing is begun after a failure, which may be that of all. A founder that
@@ -60,7 +68,7 @@ impl<'a> Batch<'a> {
             };
             (candidate.host.name.as_str(), result)
         });
-        results.extend(installs.buffer_unordered(AT_ONCE).collect::<Vec<_>>().await);
+        results.extend(installs.buffer_unordered(self.at_once.get()).collect::<Vec<_>>().await);
         results
     }
 

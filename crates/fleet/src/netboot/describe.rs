@@ -9,6 +9,7 @@ use hatrack_api::cluster_node::{Class, DeviceClass, attribute, check_name};
 use serde_json::json;
 
 use super::report::Report;
+use crate::release::Release;
 use crate::terminal::say;
 
 /// A build error, so that no disk is erased by a guess.
@@ -56,7 +57,14 @@ pub fn class_of(report: &Report) -> Class {
 }
 
 /// Writes `hosts/NAME` and returns the name: the one given, or the first free one of its class.
-pub fn write(hosts: &Path, taken: &[&String], name: Option<&str>, address: IpAddr, report: &Report) -> Result<String> {
+pub fn write(
+    hosts: &Path,
+    taken: &[&String],
+    name: Option<&str>,
+    address: IpAddr,
+    report: &Report,
+    release: Release,
+) -> Result<String> {
     let role = Role::of(report);
     let is_free = |name: &String| !taken.contains(&name) && !hosts.join(name).exists();
     let numbered = || (1..=u16::MAX).map(|number| format!("{}-{number}", role.prefix)).find(is_free);
@@ -73,7 +81,7 @@ pub fn write(hosts: &Path, taken: &[&String], name: Option<&str>, address: IpAdd
     });
     let settings = [vec![format!("host.address = \"{address}\"")], role.settings].concat().join(";\n    ");
     let files = [
-        ("default.nix", format!(include_str!("host.nix.in"), settings = settings)),
+        ("default.nix", format!(include_str!("host.nix.in"), settings = settings, release = release)),
         ("facter.json", report.facter.clone()),
         // The last one: without it, the folder is no host.
         ("machine.json", format!("{machine:#}\n")),

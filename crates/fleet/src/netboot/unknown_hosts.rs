@@ -13,6 +13,7 @@ use super::guards::owners;
 use super::report::Report;
 use crate::cluster::Members;
 use crate::flake::Host;
+use crate::release::Release;
 use crate::terminal::{Keyboard, say};
 
 const KEYS: &str =
@@ -22,6 +23,7 @@ const KEYS: &str =
 pub async fn describe(
     server: &mut BootServer,
     folder: &Path,
+    release: Release,
     hosts: &[Host],
     members: &Members,
 ) -> Result<Vec<String>> {
@@ -57,7 +59,7 @@ pub async fn describe(
         let is_meant = |address: &IpAddr| only.is_none_or(|only| only == address.to_string());
         for (address, report) in server.reports.iter().filter(|(address, _)| is_meant(address)) {
             if owner(report, &written).is_none() {
-                match describe::write(&folder.join("hosts"), &taken, name, *address, report) {
+                match describe::write(&folder.join("hosts"), &taken, name, *address, report, release) {
                     Ok(name) => _ = written.insert(report.mac.clone(), name),
                     Err(error) => show_error(&error),
                 }

@@ -290,3 +290,21 @@ async fn new_machines_become_hosts_by_their_devices() {
     room.deployer.shell(&format!("{compare} hosts '{}'", expected.display())).await;
     assert_eq!(room.deployer.read("calls"), "");
 }
+
+#[tokio::test]
+async fn new_host_has_the_release_of_the_flake_and_the_first_one_comes_from_add() {
+    const FIRST: &str = "`nix run .#add -- control-1 root@ADDRESS` adds the first machine";
+    let Some(room) = Room::with_hosts(0).await else { return };
+    room.deployer.fleet_on(&room.lan, "netboot --interface br0 --new --dry-run").ends(0, FIRST).await;
+    let mut unaided = room.deployer.here(room.lan.on_deployer(env!("CARGO_BIN_EXE_hatrack-fleet")));
+    unaided.args(["netboot", "--interface", "br0", "--new"]).env_remove("HATRACK_NIXOS_RELEASE");
+    Run::start(unaided).ends(2, "no host of the flake tells its release of NixOS").await;
+
+    room.deployer.declare("control-1", &json!({"release": "27.05"}));
+    let mut run = room.netboot("--new").await;
+    room.report(2, |_| {}).await;
+    run.says("10.99.0.32 is a new").await;
+    run.types("a 10.99.0.32 attic\nq").await;
+    assert!(!run.ends(0, "Wrote hosts/attic").await.contains(FIRST));
+    assert!(room.deployer.read("hosts/attic/default.nix").contains("system.stateVersion = \"27.05\";"));
+}

@@ -86,6 +86,7 @@ impl Deployer {
     pub fn here(&self, mut command: Command) -> Command {
         let path = format!("{}:{}:/usr/sbin", self.at("bin").display(), std::env::var("PATH").unwrap());
         command.current_dir(self.folder.path()).env_clear().env("PATH", path).env("NIX_SSHOPTS", "-F ssh_config");
+        command.env("HATRACK_NIXOS_RELEASE", "26.05");
         command.envs(
             [("HOME", ""), ("TMPDIR", ""), ("KUBECONFIG", "kubeconfig"), ("HATRACK_INSTALLER", "installer")]
                 .map(|(name, file)| (name, self.at(file))),
