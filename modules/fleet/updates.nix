@@ -26,6 +26,16 @@ let
   signers = pkgs.writeText "allowed-signers" (lib.concatMapStrings (key: "* ${key}\n") cfg.signers);
   ssh = "-i ${toString cfg.sshKeyFile} -o IdentitiesOnly=yes -o StrictHostKeyChecking=yes";
   hardening = import ../../lib/hardening.nix;
+
+  # etcd runs beside the update, and loses its leader if it waits for the processor or the disk.
+  limits = lib.mapAttrs (_: lib.mkDefault) {
+    CPUWeight = 20;
+    IOWeight = 20;
+    MemorySwapMax = 0;
+    # Only the evaluation or the build ends, so that `update` reports it and the next run tries again.
+    OOMPolicy = "continue";
+    OOMScoreAdjust = 500;
+  };
 in
 {
   _class = "nixos";
@@ -92,6 +102,10 @@ in
     ];
 
     sops.secrets = lib.mkIf (secrets.file != null) { update-key = { }; };
+    hatrack.secrets = {
+      asked.update-key = "the private ssh key for updates";
+      paths."hatrack.updates.sshKeyFile" = cfg.sshKeyFile;
+    };
     hatrack.updates.sshKeyFile = lib.mkIf (secrets.file != null) (
       lib.mkDefault config.sops.secrets.update-key.path
     );
@@ -109,33 +123,43 @@ in
       unitConfig.X-StopOnRemoval = false;
       environment = {
         GIT_SSH_COMMAND = "ssh ${ssh}";
+        HATRACK_EVALUATIONS = "1";
         HOME = "/var/lib/hatrack-update";
         KUBECONFIG = "/etc/rancher/k3s/k3s.yaml";
         NIX_REMOTE = "daemon";
         NIX_SSHOPTS = ssh;
       };
-      serviceConfig = hardening // {
-        # A oneshot would keep the boot from finishing, which the trial of this machine waits for.
-        Type = "exec";
-        ExecStart = utils.escapeSystemdExecArgs (
-          [
-            (lib.getExe pull)
-            cfg.flake
-            cfg.branch
-            "${signers}"
-          ]
-          ++ cfg.arguments
-        );
-        StateDirectory = "hatrack-update";
-        WorkingDirectory = "/var/lib/hatrack-update";
-        PrivateDevices = true;
-        RestrictAddressFamilies = [
-          "AF_INET"
-          "AF_INET6"
-          "AF_UNIX"
-        ];
-        UMask = "0077";
-      };
+      serviceConfig =
+        hardening
+        // limits
+        // {
+          MemoryMax = lib.mkDefault "3G";
+          # A oneshot would keep the boot from finishing, which the trial of this machine waits for.
+          Type = "exec";
+          ExecStart = utils.escapeSystemdExecArgs (
+            [
+              (lib.getExe pull)
+              cfg.flake
+              cfg.branch
+              "${signers}"
+            ]
+            ++ cfg.arguments
+          );
+          StateDirectory = "hatrack-update";
+          WorkingDirectory = "/var/lib/hatrack-update";
+          PrivateDevices = true;
+          RestrictAddressFamilies = [
+            "AF_INET"
+            "AF_INET6"
+            "AF_UNIX"
+          ];
+          UMask = "0077";
+        };
+    };
+
+    # The builds run there.
+    systemd.services.nix-daemon.serviceConfig = limits // {
+      MemoryMax = lib.mkDefault "75%";
     };
 
     systemd.timers.hatrack-update = {
