@@ -2,6 +2,9 @@
 //!
 //! A person has a ClusterRole to read and for the verbs on hats, and in each namespace a Role to write bindings. Kubernetes' `edit` is not
 //! used: with it, a person could act as any service account of the namespace.
+//!
+//! An administrator is also bound to `cluster-admin`. The group `system:masters` is not used: it stands in the certificate, which nobody can
+//! revoke.
 
 use std::collections::BTreeSet;
 
@@ -15,6 +18,8 @@ use serde::Serialize;
 pub const MANAGED_BY: (&str, &str) = ("app.kubernetes.io/managed-by", "hatrack-person");
 
 const ROLE_PREFIX: &str = "hatrack:person:";
+const ADMIN_PREFIX: &str = "hatrack:admin:";
+const ADMIN_ROLE: &str = "cluster-admin";
 const RBAC: &str = "rbac.authorization.k8s.io";
 
 /// `why` and `plan` run the scheduler, which needs all of these from all namespaces.
@@ -23,6 +28,11 @@ const READABLE: [&str; 5] = ["clusternodes", "hatbindings", "hatpolicies", "hats
 /// Name of all roles and role bindings of a person.
 pub fn role_name(user: &str) -> String {
     format!("{ROLE_PREFIX}{user}")
+}
+
+/// Name of the ClusterRoleBinding that makes a person an administrator.
+fn admin_binding_name(user: &str) -> String {
+    format!("{ADMIN_PREFIX}{user}")
 }
 
 /// The SPIFFE id of a person for whom none is given.
@@ -34,6 +44,9 @@ pub fn default_spiffe_id(trust_domain: &str, user: &str) -> String {
 /// The hats on which a person has each verb. They apply in all of the namespaces.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct Permissions {
+    /// An administrator may do everything, whatever the other fields say.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub admin: bool,
     pub wear: BTreeSet<String>,
     pub cosign: BTreeSet<String>,
     pub supervise: BTreeSet<String>,
@@ -46,6 +59,7 @@ pub struct Roles {
     pub cluster_role: ClusterRole,
     pub cluster_binding: ClusterRoleBinding,
     pub namespaced: Vec<(Role, RoleBinding)>,
+    pub admin_binding: Option<ClusterRoleBinding>,
 }
 
 impl Permissions {
@@ -81,7 +95,14 @@ impl Permissions {
             let role = Role { metadata: metadata.clone(), rules: Some(vec![writing.clone()]) };
             (role, RoleBinding { metadata, role_ref: role_ref("Role"), subjects: subjects.clone() })
         };
+
+        let admin_binding = self.admin.then(|| ClusterRoleBinding {
+            metadata: ObjectMeta { name: Some(admin_binding_name(user)), ..metadata(None) },
+            role_ref: RoleRef { name: ADMIN_ROLE.to_owned(), ..role_ref("ClusterRole") },
+            subjects: subjects.clone(),
+        });
         Roles {
+            admin_binding,
             namespaced: self.namespaces.iter().map(in_namespace).collect(),
             cluster_role: ClusterRole { metadata: metadata(None), rules: Some(rules), aggregation_rule: None },
             cluster_binding: ClusterRoleBinding {
@@ -121,6 +142,8 @@ fn rule(resources: &[&str], verbs: &[&str]) -> PolicyRule {
 pub enum Origin {
     /// `hatrack person add`.
     Person,
+    /// `hatrack person add --admin`.
+    Admin,
     /// The operator, for a worn hat.
     Hat,
     Other,
@@ -141,7 +164,9 @@ impl Grant {
     /// One for each user among the subjects.
     pub fn all_of(metadata: &ObjectMeta, role: &RoleRef, subjects: &[Subject]) -> Vec<Self> {
         let name = metadata.name.clone().unwrap_or_default();
+        let is_admin = metadata.namespace.is_none() && role.name == ADMIN_ROLE;
         let origin = |user: &str| match access::hat_of_role_name(&name) {
+            _ if is_admin && name == admin_binding_name(user) && subjects.len() == 1 => Origin::Admin,
             _ if role.name != name => Origin::Other,
             Some(_) => Origin::Hat,
             // A binding that has other subjects too is not hatrack's to delete.
@@ -182,6 +207,10 @@ impl Access {
         self.grants.iter().filter(move |grant| grant.user == user && grant.origin == origin)
     }
 
+    pub fn admin_grant<'a>(&'a self, user: &'a str) -> Option<&'a Grant> {
+        self.grants_to(user, Origin::Admin).next()
+    }
+
     pub fn cluster_role(&self, user: &str) -> Option<&ClusterRole> {
         self.cluster_roles.iter().find(|role| role.name_any() == role_name(user))
     }
@@ -200,6 +229,7 @@ impl Access {
             rules.flat_map(|rule| rule.resource_names.iter().flatten().cloned()).collect()
         };
         Permissions {
+            admin: self.admin_grant(user).is_some(),
             wear: hats("wear"),
             cosign: hats("cosign"),
             supervise: hats("supervise"),
@@ -237,5 +267,21 @@ mod tests {
         let ada = Subject { name: "ada".to_owned(), ..bob[0].clone() };
         assert_eq!(origin(&own.role_ref, &[bob[0].clone(), ada.clone()]), Origin::Other);
         assert_eq!(origin(&own.role_ref, &[ada]), Origin::Other);
+    }
+
+    #[test]
+    fn only_the_binding_that_add_writes_makes_an_administrator() {
+        let own = Permissions { admin: true, ..Permissions::default() }.roles("bob", false).admin_binding.unwrap();
+        let origin_after = |change: fn(&mut ClusterRoleBinding)| {
+            let mut binding = own.clone();
+            change(&mut binding);
+            Grant::all_of(&binding.metadata, &binding.role_ref, &binding.subjects.unwrap())[0].origin
+        };
+
+        assert_eq!(origin_after(|_| {}), Origin::Admin);
+        assert_eq!(origin_after(|binding| binding.role_ref.name = "view".to_owned()), Origin::Other);
+        assert_eq!(origin_after(|binding| binding.metadata.name = Some(admin_binding_name("ada"))), Origin::Other);
+        assert_eq!(origin_after(|binding| binding.metadata.namespace = Some("farm".to_owned())), Origin::Other);
+        assert_eq!(origin_after(|binding| binding.subjects.as_mut().unwrap().push(Subject::default())), Origin::Other);
     }
 }

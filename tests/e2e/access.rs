@@ -56,6 +56,20 @@ impl Office {
         create(Api::<Hat>::all(self.plane.admin().await.unwrap()), json!(Hat::new(name, spec))).await;
     }
 
+    /// Turns runs on, and starts their controller. Without a kubelet, their pods never start.
+    async fn start_runs(&self) -> Program {
+        self.plane.install(&Path::new(MANIFESTS).join("runs")).await.unwrap();
+
+        let token = self.ok("admin", "kubectl create token hatrack-runs -n society-system").await;
+        let mut kubeconfig = read(&self.file("admin"));
+        kubeconfig["users"][0]["user"] = json!({"token": token.trim()});
+        fs::write(self.file("controller"), kubeconfig.to_string()).unwrap();
+
+        let mut command = Command::new(program("hatrack-operator").unwrap());
+        command.args(["runs", "--helper-image", "localhost/hatrack:test", "--kubeconfig"]);
+        Program::start(command.arg(self.file("controller")))
+    }
+
     fn file(&self, name: &str) -> PathBuf {
         self.folder.path().join(name)
     }
@@ -274,9 +288,6 @@ async fn refuse(office: &Office) {
 /// Each write fails once, and the same command is run again.
 async fn complete(office: &Office) {
     let proxy = office.proxy();
-    let fail = |method: Method, path: &str| {
-        proxy.answer(Matcher::new(method, path), Response::failure(StatusCode::FORBIDDEN, "Forbidden", "not now"), 1);
-    };
     let add = "hatrack person add eve@example.org --wear reader -n farm --write-kubeconfig eve";
     let add = format!("{add} --server {}", office.plane.url());
     for path in [
@@ -288,7 +299,7 @@ async fn complete(office: &Office) {
         "/approval",
         "/configmaps/",
     ] {
-        fail(Method::PATCH, path);
+        refuse_once(&proxy, Method::PATCH, path);
         office.assert_output("proxied", &add, 2, &["not now", "run the same command again"]).await;
         assert!(!office.file("eve").exists(), "{path}");
     }
@@ -297,7 +308,7 @@ async fn complete(office: &Office) {
     office.until("eve", "kubectl auth can-i get pods", 0).await;
 
     for (method, path) in [(Method::DELETE, "/hatbindings/"), (Method::PATCH, "/hatpolicies/")] {
-        fail(method, path);
+        refuse_once(&proxy, method, path);
         office
             .assert_output("proxied", "hatrack person remove eve@example.org", 2, &["not now", "may still have access"])
             .await;
@@ -332,4 +343,113 @@ async fn print(office: &Office) {
     }
     office.ok("admin", "hatrack person remove fay").await;
     assert_eq!(office.ok("admin", "hatrack person list -o name").await, "gus\nold\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn administrator_has_a_grant_that_can_be_taken_away() {
+    let office = Office::open().await;
+    found(&office).await;
+    work(&office).await;
+    appoint_and_dismiss(&office).await;
+    resign(&office).await;
+}
+
+const IS_ADMIN: &str = "kubectl auth can-i * * --all-namespaces";
+
+/// The command of `nix run .#add`, which is interrupted and repeated.
+async fn found(office: &Office) {
+    let add = "hatrack person add ada --admin --write-kubeconfig ada --ttl 365d";
+    let add = format!("{add} --server {}", office.plane.url());
+    let proxy = office.proxy();
+    for path in ["/clusterrolebindings/hatrack", "/approval"] {
+        refuse_once(&proxy, Method::PATCH, path);
+        office.assert_output("proxied", &add, 2, &["not now", "run the same command again"]).await;
+    }
+
+    office.assert_output("admin", &add, 0, &["people/ada administers the cluster", "wrote `ada`"]).await;
+    office.assert_output("admin", &format!("{add} --same-person"), 0, &["ada is unchanged", "`ada` is kept"]).await;
+    office.ok("ada", IS_ADMIN).await;
+
+    let user: Value = serde_json::from_str(&office.ok("ada", "kubectl auth whoami -o json").await).unwrap();
+    assert_eq!(user["status"]["userInfo"]["groups"], json!(["system:authenticated"]));
+
+    office.assert_output("ada", "hatrack person add ada", 0, &["ada is unchanged"]).await;
+    let ada = office.listed("ada").await;
+    assert_eq!((&ada["permissions"]["admin"], &ada["otherGrants"]), (&json!(true), &json!([])));
+    assert!(office.ok("ada", "hatrack person list").await.contains("ADMIN"));
+}
+
+fn refuse_once(proxy: &FaultProxy, method: Method, path: &str) {
+    proxy.answer(Matcher::new(method, path), Response::failure(StatusCode::FORBIDDEN, "Forbidden", "not now"), 1);
+}
+
+/// What the owner does on the first day, without any `--wear`.
+async fn work(office: &Office) {
+    let _controller = office.start_runs().await;
+    office.ok("ada", "hatrack token create gpu-1 --class gpu-worker --output-file token.toml").await;
+
+    let run = json!({"images": ["example.org/torch:2"], "sizes": [{"name": "small", "cpu": 1, "memory": "1Gi"}]});
+    let spec = json!({"termSeconds": 3600, "run": run});
+    let hat = Hat::new("trainer", serde_json::from_value(spec).unwrap());
+    fs::write(office.file("trainer.json"), json!(hat).to_string()).unwrap();
+    office.ok("ada", "kubectl create -f trainer.json").await;
+
+    office.ok("ada", "hatrack wear trainer --name worn").await;
+    office.until("ada", "hatrack why worn", 0).await;
+    office.ok("ada", "hatrack release worn").await;
+
+    office.until("ada", "hatrack run trainer --name training --detach --no-files -- true", 0).await;
+    let uid = office.ok("ada", "kubectl get hatbinding training -n default -o jsonpath={.metadata.uid}").await;
+    let subjects = format!("kubectl get rolebinding run-{uid} -n society-runs -o jsonpath={{.subjects[*].name}}");
+    office.until("ada", &subjects, 0).await;
+    assert_eq!(office.ok("ada", &subjects).await, "ada");
+    office.ok("ada", &format!("kubectl get job run-{uid} -n society-runs")).await;
+}
+
+async fn appoint_and_dismiss(office: &Office) {
+    let manifests = office.ok("ada", "hatrack person add bob --admin -o yaml").await;
+    fs::write(office.file("bob.yaml"), manifests).unwrap();
+    assert_eq!(office.listed("bob").await, Value::Null);
+    office.ok("ada", "kubectl apply --server-side --force-conflicts --field-manager people -f bob.yaml").await;
+    office.assert_output("ada", "hatrack person add bob --write-kubeconfig bob", 0, &["bob is unchanged"]).await;
+    office.ok("bob", IS_ADMIN).await;
+
+    office.assert_output("ada", "hatrack person add bob --wear reader --replace", 0, &["bob is changed"]).await;
+    office.assert_output("bob", IS_ADMIN, 1, &[]).await;
+    office.assert_output("bob", "hatrack person add bob --admin", 2, &["cannot list"]).await;
+    assert_eq!(office.listed("bob").await["permissions"].get("admin"), None);
+
+    // The certificate is signed with the grant that the same command takes away.
+    office.ok("ada", "hatrack person add bob --admin").await;
+    office.assert_output("bob", "hatrack person add bob --replace --write-kubeconfig less", 0, &["get back in"]).await;
+    office.until("less", IS_ADMIN, 1).await;
+    office.ok("less", "hatrack hats").await;
+
+    office.ok("ada", "hatrack person add bob --admin").await;
+    let proxy = office.proxy();
+    office.assert_output("proxied", "hatrack person remove bob", 0, &["bob is removed"]).await;
+    let first = proxy.requests().into_iter().find(|request| request.method == Method::DELETE).unwrap();
+    assert!(first.path.contains("admin"), "{first:?}");
+    office.assert_output("bob", "hatrack hats", 2, &["cannot list"]).await;
+}
+
+async fn resign(office: &Office) {
+    let finalizer = r#"--type merge -p {"metadata":{"finalizers":["example.com/keep"]}}"#;
+    office.ok("ada", &format!("kubectl patch clusterrolebinding hatrack:admin:ada {finalizer}")).await;
+
+    // After a failure, the grant is still there for the repetition.
+    let identity = office.plane.client_certificate("ada", &[], Duration::from_hours(1)).unwrap();
+    let proxy = FaultProxy::start(&office.plane, &identity).unwrap();
+    fs::copy(office.plane.kubeconfig_via(proxy.url(), &identity).unwrap(), office.file("unlucky")).unwrap();
+    refuse_once(&proxy, Method::DELETE, "/hatbindings/");
+    office.assert_output("unlucky", "hatrack person remove ada", 2, &["not now", "may still have access"]).await;
+
+    let said = ["ada is removed; deleted its bindings default/training", "/etc/rancher/k3s/k3s.yaml"];
+    office.assert_output("ada", "hatrack person remove ada", 0, &said).await;
+    office.until("ada", "kubectl auth can-i list hats", 1).await;
+    office.assert_output("ada", "kubectl get secrets -n kube-system", 1, &["Forbidden"]).await;
+    assert_eq!((office.roles().await, office.listed("ada").await), (String::new(), Value::Null));
+
+    office.ok("admin", "hatrack person add ada --admin --same-person").await;
+    office.ok("ada", IS_ADMIN).await;
 }

@@ -36,7 +36,7 @@ pub enum PersonVerb {
     /// End the access and the hats of a person, even if the certificate is still valid
     ///
     /// Deletes the grants that `add` has made, the identity, and all requests of the person. Grants that others have made to this user
-    /// are named and stay.
+    /// are named and stay. Administrators can remove themselves.
     Remove(RemovePerson),
 }
 
@@ -49,6 +49,7 @@ pub enum PersonVerb {
 Examples:
   hatrack person add bob --wear trainer -n farm --write-kubeconfig bob.kubeconfig
   hatrack person add ada --cosign trainer --supervise trainer -n farm
+  hatrack person add eve --admin --write-kubeconfig eve.kubeconfig
   hatrack person add bob --wear observer --replace      bob may no longer request trainer
   hatrack person add bob --wear trainer -n farm -o yaml")]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
@@ -69,11 +70,15 @@ pub struct AddPerson {
     #[arg(long, value_name = "HAT", value_parser = object_name)]
     pub supervise: Vec<String>,
 
+    /// Make the person an administrator of the cluster, who may also wear every hat in every namespace
+    #[arg(long)]
+    pub admin: bool,
+
     /// Namespace of the requests; can be repeated [default: those that the person has, or that of the kubeconfig]
     #[arg(short, long, value_name = "NAME", value_parser = object_name)]
     pub namespace: Vec<String>,
 
-    /// Replace the hats that the person has, and with -n the namespaces, instead of adding to them
+    /// Replace the person's hats and --admin, and with -n the namespaces, instead of adding to them
     #[arg(long)]
     pub replace: bool,
 

@@ -1,6 +1,7 @@
 //! `hatrack person`.
 
 mod add;
+mod demotion;
 mod kubeconfig;
 mod list;
 mod manifests;

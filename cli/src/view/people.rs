@@ -34,6 +34,7 @@ pub fn table(people: &[Person], now: Timestamp, wide: bool) -> Table {
         Column::text("USER").cut_to(12),
         Column::text("IDENTITY").cut_to(12).spare(2),
         Column::text("AUTHORITY"),
+        Column::text("ADMIN"),
         Column::text("WEAR").cut_to(12),
         Column::text("COSIGN").cut_to(12),
         Column::text("SUPERVISE").cut_to(12),
@@ -52,6 +53,7 @@ pub fn table(people: &[Person], now: Timestamp, wide: bool) -> Table {
                 None => Cell::new("missing", style::ERROR),
             },
             Cell::plain(if person.grant_authority { "yes" } else { "no" }),
+            Cell::optional(permissions.admin.then_some("yes")),
             Cell::plain(joined(&permissions.wear, ",")),
             Cell::plain(joined(&permissions.cosign, ",")),
             Cell::plain(joined(&permissions.supervise, ",")),
@@ -69,6 +71,10 @@ pub fn table(people: &[Person], now: Timestamp, wide: bool) -> Table {
 /// `people/bob may wear trainer and co-sign repair in farm`.
 pub fn sentence(identity: &PersonIdentity, permissions: &Permissions) -> String {
     let id = wearer::short(&identity.spiffe_id);
+    if permissions.admin {
+        return format!("{id} administers the cluster, and may wear every hat");
+    }
+
     let verbs = [("wear", &permissions.wear), ("co-sign", &permissions.cosign), ("judge", &permissions.supervise)];
     let parts: Vec<_> = verbs
         .iter()

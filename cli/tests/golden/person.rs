@@ -19,6 +19,7 @@ fn person_of_a_folder_has_an_identity_until_it_is_removed_with_its_hats() {
     session.run("person add cy --wear plain --cosign later -o yaml").run("person list -o name");
     session.run("person add cy --wear plain -n farm").run("person add cy").run("person add cy --no-authority");
     session.note("a repetition gives no authority back").run("person add cy").run("person list");
+    session.run("person add cy --admin");
     session.run("person add cy --authority").run("person add dan@example.org").run("person list -o json");
     for user in ["ada", "cy"] {
         let worn = session.command(&format!("wear plain --name of-{user}")).env("USER", user).output().unwrap();

@@ -23,6 +23,8 @@ use crate::people::{Access, Grant, MANAGED_BY, Roles, role_name};
 const AUTHORIZER_LIMIT: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(50);
 
+const DELETE_BINDING: &str = "delete a role binding of the person";
+
 /// Selects the objects that are made for people.
 pub(super) fn of_people() -> ListParams {
     ListParams::default().labels(&format!("{}={}", MANAGED_BY.0, MANAGED_BY.1))
@@ -111,7 +113,10 @@ impl Kubernetes {
             let bindings = Api::namespaced(self.client.clone(), &binding.namespace().unwrap_or_default());
             apply(&bindings, binding, ACTION).await?;
         }
-        apply(&Api::all(self.client.clone()), &roles.cluster_binding, ACTION).await
+        for binding in std::iter::once(&roles.cluster_binding).chain(&roles.admin_binding) {
+            apply(&Api::all(self.client.clone()), binding, ACTION).await?;
+        }
+        Ok(())
     }
 
     /// Deletes the role binding. Returns `false` if it does not exist.
@@ -121,6 +126,13 @@ impl Kubernetes {
             Some(namespace) => delete_binding(&Api::<RoleBinding>::namespaced(client, namespace), &grant.name).await,
             None => delete_binding(&Api::<ClusterRoleBinding>::all(client), &grant.name).await,
         }
+    }
+
+    /// Deletes the ClusterRoleBinding by which the caller may do so. No request can follow that, so the finalizers go first.
+    pub async fn delete_own_grant(&self, grant: &Grant) -> Result<(), Error> {
+        let bindings = Api::<ClusterRoleBinding>::all(self.client.clone());
+        clear_finalizers(&bindings, &grant.name).await?;
+        delete(&bindings, &grant.name, &DeleteParams::default(), DELETE_BINDING).await.map(drop)
     }
 
     /// Deletes the Role of a person in a namespace, or else its ClusterRole. Returns `false` if it does not exist.
@@ -156,6 +168,9 @@ impl Kubernetes {
                 }
             }
         }
+        if roles.admin_binding.is_some() {
+            return self.authorizes(user, everything(), |allowed, _| allowed).await;
+        }
         Ok(true)
     }
 
@@ -167,8 +182,17 @@ impl Kubernetes {
             verb: Some("list".to_owned()),
             ..ResourceAttributes::default()
         };
+        self.has_dropped(user, &role_name(user), attributes).await
+    }
+
+    /// The same for the grant of an administrator.
+    pub async fn has_forgotten_admin(&self, grant: &Grant) -> Result<bool, Error> {
+        self.has_dropped(&grant.user, &grant.name, everything()).await
+    }
+
+    async fn has_dropped(&self, user: &str, binding: &str, attributes: ResourceAttributes) -> Result<bool, Error> {
         // The reason names the binding. Another one may allow the same.
-        let binding = format!("ClusterRoleBinding \"{}\"", role_name(user));
+        let binding = format!("ClusterRoleBinding \"{binding}\"");
         self.authorizes(user, attributes, |allowed, reason| !allowed || !reason.contains(&binding)).await
     }
 
@@ -197,14 +221,24 @@ impl Kubernetes {
     }
 }
 
-/// A role binding that a finalizer keeps still grants.
+/// What only an administrator may do.
+fn everything() -> ResourceAttributes {
+    let any = || Some("*".to_owned());
+    ResourceAttributes { group: any(), resource: any(), verb: any(), ..ResourceAttributes::default() }
+}
+
 async fn delete_binding<K: Clone + DeserializeOwned + Debug>(api: &Api<K>, name: &str) -> Result<bool, Error> {
-    const ACTION: &str = "delete a role binding of the person";
-    let existed = delete(api, name, &DeleteParams::default(), ACTION).await?;
+    let existed = delete(api, name, &DeleteParams::default(), DELETE_BINDING).await?;
+    clear_finalizers(api, name).await?;
+    Ok(existed)
+}
+
+/// A role binding that a finalizer keeps still grants.
+async fn clear_finalizers<K: Clone + DeserializeOwned + Debug>(api: &Api<K>, name: &str) -> Result<(), Error> {
     let released = Patch::Merge(json!({"metadata": {"finalizers": null}}));
-    match api.patch(name, &PatchParams::default(), &released).await.map_err(failed(ACTION)) {
+    match api.patch(name, &PatchParams::default(), &released).await.map_err(failed(DELETE_BINDING)) {
         Err(error) if !error.is_not_found() => Err(error),
-        _ => Ok(existed),
+        _ => Ok(()),
     }
 }
 

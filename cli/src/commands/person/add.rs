@@ -6,6 +6,7 @@ use hatrack_api::hat_policy::{PersonIdentity, throttle};
 use hatrack_api::{Hat, HatPolicy, HatPolicySpec};
 use kube::ResourceExt;
 
+use super::demotion::Demotion;
 use super::kubeconfig::Destination;
 use super::manifests;
 use crate::args::AddPerson;
@@ -57,7 +58,7 @@ async fn add_to_folder(
         let outcome = outcome(known.as_ref(), known.as_ref() == Some(&identity));
         printer.ok(&format!("{} {outcome}, with the SPIFFE id {}", identity.user, identity.spiffe_id));
     }
-    if hats(options).next().is_some() || !options.namespace.is_empty() {
+    if options.admin || hats(options).next().is_some() || !options.namespace.is_empty() {
         printer.note("a folder-based cluster has no permissions: each person may wear, co-sign and judge every hat");
     }
     Ok(())
@@ -94,22 +95,27 @@ async fn add(
         }
     }
     let incomplete = |_: &anyhow::Error| printer.note("run the same command again to complete it; nothing is lost");
+    let demotion = Demotion::of(kubernetes, plan.access.admin_grant(user).filter(|_| !plan.permissions.admin)).await?;
+    if let Some(demotion) = &demotion {
+        demotion.begin(printer).await.inspect_err(incomplete)?;
+    }
     write(kubernetes, &plan, printer).await.inspect_err(incomplete)?;
     let is_same = plan.known.as_ref() == Some(&plan.identity) && before == plan.permissions;
     let outcome = outcome(plan.known.as_ref(), is_same);
     printer.ok(&format!("{user} {outcome}: {}", people::sentence(&plan.identity, &plan.permissions)));
-    if !plan.permissions.wear.is_empty() && !restricts_release(policy) {
+    if !plan.permissions.admin && !plan.permissions.wear.is_empty() && !restricts_release(policy) {
         printer.note(&format!(
             "{user} can also take off the hats of others there: set spec.restrictRelease of HatPolicy default to prevent that"
         ));
     }
-    match destination {
-        Some(destination) => {
-            let namespace = options.namespace.first().or(plan.permissions.namespaces.first());
-            destination.write(kubernetes, namespace.map(String::as_str), printer).await.inspect_err(incomplete)
-        }
-        None => Ok(()),
+    if let Some(destination) = destination {
+        let namespace = options.namespace.first().or(plan.permissions.namespaces.first());
+        destination.write(kubernetes, namespace.map(String::as_str), printer).await.inspect_err(incomplete)?;
     }
+    if let Some(demotion) = &demotion {
+        demotion.finish(printer).await.inspect_err(incomplete)?;
+    }
+    Ok(())
 }
 
 /// A policy without a status gets the default of a new cluster when the operator starts.
@@ -184,6 +190,7 @@ fn permissions(before: Permissions, options: &AddPerson, default_namespace: &str
         old.into_iter().filter(|_| !replace).chain(new.iter().cloned()).collect()
     };
     let mut permissions = Permissions {
+        admin: options.admin || (before.admin && !options.replace),
         wear: merged(before.wear, &options.wear, options.replace),
         cosign: merged(before.cosign, &options.cosign, options.replace),
         supervise: merged(before.supervise, &options.supervise, options.replace),

@@ -56,7 +56,8 @@ async fn find(cluster: &Cluster, printer: &Printer) -> anyhow::Result<Vec<Person
             Err(error) => return Err(error.into()),
         },
     };
-    let granted = access.iter().flat_map(|access| &access.grants).filter(|grant| grant.origin == Origin::Person);
+    let grants = access.iter().flat_map(|access| &access.grants);
+    let granted = grants.filter(|grant| matches!(grant.origin, Origin::Person | Origin::Admin));
     let users: BTreeSet<&String> =
         identities.iter().map(|identity| &identity.user).chain(granted.map(|grant| &grant.user)).collect();
     let person = |user: &String| {

@@ -28,6 +28,7 @@ pub fn print(
     let mut objects = Vec::new();
     if let Some(roles) = roles {
         objects.extend([json!(roles.cluster_role), json!(roles.cluster_binding)]);
+        objects.extend(roles.admin_binding.iter().map(|binding| json!(binding)));
         objects.extend(roles.namespaced.iter().flat_map(|(role, binding)| [json!(role), json!(binding)]));
     }
     objects.push(policy(stored, identity));

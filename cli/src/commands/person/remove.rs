@@ -10,6 +10,7 @@ use hatrack_api::HatPolicySpec;
 use hatrack_api::hat_policy::{PersonIdentity, throttle};
 use tokio::time::sleep;
 
+use super::demotion::Demotion;
 use crate::args::RemovePerson;
 use crate::clock;
 use crate::cluster::Cluster;
@@ -48,6 +49,10 @@ pub async fn run(options: &RemovePerson, printer: &Printer) -> anyhow::Result<Ex
     let incomplete = |_: &anyhow::Error| {
         printer.note(&format!("{user} may still have access: mend the error below, and run this again"));
     };
+    let demotion = demotion(&cluster, user).await.inspect_err(incomplete)?;
+    if let Some(demotion) = &demotion {
+        removal.note(demotion.begin(printer).await.map(|()| true));
+    }
     removal.run().await.inspect_err(incomplete)?;
     if removal.is_found {
         let ended: Vec<_> = removal.ended.iter().map(String::as_str).collect();
@@ -63,11 +68,19 @@ pub async fn run(options: &RemovePerson, printer: &Printer) -> anyhow::Result<Ex
     if let Cluster::Kubernetes(kubernetes) = &cluster {
         report_remains(kubernetes, user, printer).await?;
     }
+    if let Some(demotion) = &demotion {
+        demotion.finish(printer).await.inspect_err(incomplete)?;
+    }
     if removal.is_found {
         return Ok(Exit::Success);
     }
     let hint = format!("run `hatrack person list{}` to list the people", cluster_options(&options.cluster));
     Err(CommandError::refused(format!("there is no person `{user}`"), hint).into())
+}
+
+async fn demotion<'a>(cluster: &'a Cluster, user: &str) -> anyhow::Result<Option<Demotion<'a>>> {
+    let Cluster::Kubernetes(kubernetes) = cluster else { return Ok(None) };
+    Demotion::of(kubernetes, kubernetes.access().await?.admin_grant(user)).await
 }
 
 /// Without an entry it is the default id, whose hats are still worn if the entry was removed by hand.
