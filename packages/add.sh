@@ -49,6 +49,7 @@ judge_machine() {
   look "$target"
   refuse_other_machine
   awaits_report=yes judge "$target"
+  refuse_other_lease "$target"
   judge_first_founding
   judge_founding "$target"
   show_disks
@@ -83,10 +84,13 @@ install_host() {
 
   step 4 "Building $name"
   in_turn build build
+  # The host may have been edited since the confirmation. The checks must see the disks that were built.
+  read_facts
   collect_token
 
   step 5 "Checking again from the installer, erasing the disks and installing"
   judge_from_installer
+  refuse_other_lease "$installed"
   mark_unfinished erasing
   install_again="and run this command again" erase_and_install
 }

@@ -29,7 +29,7 @@ copy_static_settings() {
     if [[ $length =~ ^[0-9]+$ ]] && in_network "$address" "$own" "$length"; then prefix_length=$length; fi
   done < <(seen_value address | awk -v link="$link" '$1 == link { print $2, $4 }')
   [ -n "$prefix_length" ] ||
-    fail "$address is in no network that $target has on $link" "choose an address in its network, or describe the host yourself (docs/cluster.md of hatrack); $outcome"
+    fail "$address is in no network that $target has on $link" "choose an address in its network, or describe the host yourself (docs/hosts.md of hatrack); $outcome"
 
   while read -r server; do
     if is_address "$server" && same_family "$server" "$address"; then gateway=${gateway:-$server}; fi
@@ -61,4 +61,12 @@ propose_address() {
   [ $holds = yes ] || same_address "$address" "$arrival" || refuse_answering_address
   # The guards of `install` say what any other kind of interface needs.
   if [ -n "$mac" ] && [[ $origin = static || $holds = no && -n $wanted_address ]]; then copy_static_settings; fi
+}
+
+# refuse_other_lease TARGET: after `judge`. DHCP has just shown that it does not give the machine the host's address, at which alone its
+# node can become Ready.
+refuse_other_lease() {
+  [[ -n $new_address && $(fact network.static) != *" $new_address "* && $ignore_network = no ]] || return 0
+  fail "$name has the address $new_address, which $1 does not have now" \
+    "change it in $host_folder/default.nix. Or reserve it for this machine in your router, and add --ignore-network; $outcome"
 }

@@ -19,8 +19,8 @@ refuse_registered_name() {
       "\`nix run .#add -- ${founder:-FOUNDER root@ADDRESS}\` completes its first machine, and gives you access; $outcome"
   fi
 
-  # Without a status, it is only the manifest of a machine that is expected.
-  is_registered=$(jq '.status != null' <<<"${node:-null}")
+  # Until an agent has reported, it is only the manifest of a machine that is expected.
+  is_registered=$(jq '.status.system != null' <<<"${node:-null}")
   [[ $is_registered = false || $state = unfinished ]] ||
     fail "the name $name is taken by a node of the cluster" "choose another name, or see \`hatrack node --help\` if that machine is gone; $outcome"
 }

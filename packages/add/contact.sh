@@ -45,7 +45,7 @@ explain_login() {
   fail "cannot reach $target over ssh: $(grep --invert-match --extended-regexp '^(debug[0-9]|OpenSSH_)' "$work/login" | tail -n 1 | tr -d '\r')" "$hint; $outcome"
 }
 
-# Puts the output of survey into $surveyed, and that of look.sh into $seen.
+# Puts the facts about the machine into $surveyed.
 survey() {
   surveyed=$(timeout --foreground "$timeout_seconds" ssh "${ssh_options[@]}" "${redirect[@]}" "$target" sh -s <"$HATRACK_LIBEXEC/add/survey") ||
     fail "cannot look at $target over ssh" "correct the error above; $outcome"
@@ -87,6 +87,9 @@ release_disks() {
     fail "cannot unmount /mnt in the installer" "start the machine from a NixOS installation image, and run this command again"
 }
 
+# Whether the target may be the host while it starts. A static address may have replaced the one that the user knows.
+may_be_host() { ! is_address "$network_name" || [[ $network_name = "$new_address" || $(own isStatic) = true ]]; }
+
 # For a host that `add` must not erase: makes sure that the machine runs it, and prepares the wait for its node.
 find_installed_machine() {
   local taken="choose another name; \`nix run .#install -- $name $target\` erases this machine and installs it as $name"
@@ -94,12 +97,16 @@ find_installed_machine() {
   system_port=${ssh_options[1]} new_port=${port_after:-$(fact sshPorts | sed -n 1p)} new_address=$(fact address) moves=no
   target=$installed
 
-  local deadline=$((SECONDS + wait_seconds)) has_waited=no
+  local deadline=$((SECONDS + wait_seconds)) has_waited=no has_met=no
   until find_system && on_machine true 2>"$work/answer"; do
-    # Only a machine at the host's own address is worth waiting for.
-    if [[ $network_name != "$new_address" || $SECONDS -ge $deadline ]] || grep --quiet --extended-regexp 'Host key|denied' "$work/answer"; then
-      fail "the name $name is taken by a host${new_address:+ at $new_address}, and $target does not answer as that: $(tail -n 1 "$work/answer" | tr -d '\r')" \
-        "if it is that machine, switch it on or look at its screen. Otherwise $taken"
+    if grep --quiet --extended-regexp 'Host key|denied' "$work/answer" && [ $has_met = no ]; then
+      make_contact
+      has_met=yes
+      continue
+    fi
+    if [ $SECONDS -ge $deadline ] || ! may_be_host; then
+      fail "the name $name is taken by a host${new_address:+ at $new_address}, and $target does not answer: $(tail -n 1 "$work/answer" | tr -d '\r')" \
+        "if it is that machine, switch it on or look at its screen. Otherwise choose another name; $outcome"
     fi
     [ $has_waited = yes ] || say "$name is a host of the flake already, so nothing is erased: waiting until it answers"
     has_waited=yes

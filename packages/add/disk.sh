@@ -4,19 +4,26 @@
 ids_of() { surveyed_value disk | awk -v device="$1" '$1 == device { for (i = 2; i <= NF; i++) print $i }'; }
 
 # best_id DEVICE: the installer and the new system must know the disk by it too. Each distribution adds names of its own, and udev has
-# appended the namespace to those of NVMe only since 2023.
+# appended the namespace to those of NVMe only since 2023. disko puts the name into a script without quotes.
 best_id() {
   local pattern
   for pattern in '^ata-' '^nvme-(?!eui\.|nvme\.|uuid\.)(?!.*_[0-9]{1,2}$)' '^(mmc|virtio)-' '^wwn-' '^nvme-' '^scsi-3' '^scsi-' '^usb-'; do
-    ids_of "$1" | grep --perl-regexp --max-count 1 "$pattern" && return
+    ids_of "$1" | LC_ALL=C grep --line-regexp '[-A-Za-z0-9#+.:=@_]*' | grep --perl-regexp --max-count 1 "$pattern" && return
   done
   return 1
 }
 
-# Whether the disk has the live system that runs now, such as the USB stick of an installation image.
-holds_live_system() {
-  if runs_installer && seen_value root | grep --quiet --line-regexp --fixed-strings "$1"; then return; fi
-  [[ $(of_disk disk "$1") = *' iso9660'* ]] || of_disk busy "$1" | grep --quiet --extended-regexp '^/(cdrom|iso|usr|run/(archiso|initramfs|live)/.*)$'
+# Whether the disk is an installation image, or has the live system that runs now. A partition with iso9660 says nothing: rented servers
+# get their settings in one.
+is_installation_medium() {
+  if seen_value root | grep --quiet --line-regexp --fixed-strings "$1"; then
+    runs_installer
+    return
+  fi
+
+  local places='/cdrom|/iso|/run/(archiso|initramfs|live)/.*'
+  ! runs_installer || places+='|/usr'
+  [[ $(of_disk disk "$1") =~ ^[0-9]+\ "${1##*/}"\ iso9660 ]] || of_disk busy "$1" | grep --quiet --line-regexp --extended-regexp "$places"
 }
 
 # Sets $candidates to the devices that could take the system.
@@ -28,7 +35,7 @@ find_candidates() {
   for device in "${disks[@]}"; do
     # A card reader without a card has no size.
     [ -n "$(of_disk block "$device")" ] || continue
-    if [ -z "$(of_disk unfit "$device")" ] && ! holds_live_system "$device"; then candidates+=("$device"); fi
+    if [ -z "$(of_disk unfit "$device")" ] && ! is_installation_medium "$device"; then candidates+=("$device"); fi
   done
 }
 

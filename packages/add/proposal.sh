@@ -38,7 +38,7 @@ propose() {
 
 show_proposal() {
   local how="from DHCP: reserve it${mac:+ for $mac} in your router" layout="one disk" device
-  [ -z "$prefix_length" ] || how="static, /$prefix_length${gateway:+, by $gateway}"
+  [ -z "$prefix_length" ] || how="static, /$prefix_length${gateway:+, by $gateway}, name servers: ${name_servers[*]:-none}"
   [ ${#chosen[@]} = 1 ] || layout="a ZFS mirror"
 
   say "$name:"
@@ -53,6 +53,8 @@ show_proposal() {
     say "  ssh key   $(ssh-keygen -l -f - <<<"$key")"
     say "  owner     $owner"
   fi
+  [[ -z $prefix_length || ${#name_servers[@]} -gt 0 ]] ||
+    say "warning: without a name server, $name cannot download images: set hatrack.staticAddress.nameServers in $host_folder/default.nix"
 }
 
 machine_json() {

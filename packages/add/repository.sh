@@ -100,6 +100,8 @@ write_host() {
   host_nix >"$draft/default.nix"
   host_folder=$draft mark_unfinished described
   mv --no-target-directory "$draft" "$host_folder"
+  # Before the next `add` reads the hosts.
+  stage_host
 
   say "wrote $host_folder/machine.json and $host_folder/default.nix"
   outcome="the machine was not changed"

@@ -4,6 +4,8 @@
 # bits ADDRESS: prints an address of either family as a string of 0 and 1.
 bits() {
   local address=${1%%%*} numbers=() group width=8 number place result=''
+  # Addresses come from the machine, and arithmetic would run the commands in any other text.
+  [[ $address =~ ^[0-9a-fA-F:.]+$ ]] || return 0
   if [[ $address = *.* ]]; then
     IFS=. read -r -a numbers <<<"${address##*:}"
   else
@@ -31,7 +33,7 @@ same_family() { if is_ipv6 "$1"; then is_ipv6 "$2"; else ! is_ipv6 "$2"; fi; }
 in_network() {
   local first second
   first=$(bits "$1") second=$(bits "$2")
-  same_family "$1" "$2" && [ "${first:0:$3}" = "${second:0:$3}" ]
+  [[ $3 =~ ^[0-9]+$ ]] && same_family "$1" "$2" && [ "${first:0:$3}" = "${second:0:$3}" ]
 }
 
 is_loopback() { in_network "$1" 127.0.0.0 8 || same_address "$1" ::1; }
@@ -42,7 +44,7 @@ is_link_local() { in_network "$1" fe80:: 10; }
 follows_from_mac() {
   local bytes own derived
   IFS=: read -r -a bytes <<<"$2"
-  [ ${#bytes[@]} = 6 ] || return 1
+  [[ $2 =~ ^[0-9a-fA-F]{2}(:[0-9a-fA-F]{2}){5}$ ]] || return 1
   own=$(bits "$1")
   derived=$(bits "::$(printf %x $((16#${bytes[0]} ^ 2)))${bytes[1]}:${bytes[2]}ff:fe${bytes[3]}:${bytes[4]}${bytes[5]}")
   [ "${own:64}" = "${derived:64}" ]

@@ -48,8 +48,11 @@ judge_restart() {
   yes,*) problems+=("its Secure Boot is on, but the installer and NixOS are not signed: switch it off in the firmware") ;;
   unknown,no) problems+=("it does not say whether Secure Boot is on, which would refuse the installer: run \`mount -t efivarfs efivarfs /sys/firmware/efi/efivars\` there, which makes the firmware's variables readable") ;;
   esac
-  is_last_system || [ "$(seen_value memory)" -ge $LEAST_MEMORY_KB ] ||
-    problems+=("it has $(($(seen_value memory) / 1024)) MiB of memory, but the installer needs $((LEAST_MEMORY_KB / 1024)): start it from a NixOS installation image, which needs no restart")
+  local memory
+  memory=$(seen_value memory)
+  [[ $memory =~ ^[0-9]+$ ]] || fail "$1 does not tell its memory" "see /proc/meminfo there; $outcome"
+  is_last_system || [ "$memory" -ge $LEAST_MEMORY_KB ] ||
+    problems+=("it has $((memory / 1024)) MiB of memory, but the installer needs $((LEAST_MEMORY_KB / 1024)): start it from a NixOS installation image, which needs no restart")
   [ -z "$(seen_value running)" ] ||
     problems+=("it is a running node of a cluster ($(seen_value running | tr '\n' ' ')is active): drain it, then stop it there")
   is_the_hardware "$1" ||
