@@ -33,19 +33,30 @@ final: previous: {
     ${previous.makeInitrdNGTool}/bin/make-initrd-ng "$@" && rm -r "$2"/usr/*
   '';
   # With the control plane of the tests in place of its own.
-  k3s = final.writeShellScriptBin "k3s" ''
-    export PATH=${
-      final.lib.makeBinPath [
-        (final.stdenv.standIn "kube-apiserver")
-        (final.stdenv.standIn "kube-controller-manager")
-        final.kubectl
-      ]
-    }:/usr/bin:/usr/sbin
-    VERSION=${previous.k3s.version}
-    DATASTORE=${./k3s-datastore}
-    OBJECTS=${./k3s.yaml}
-    SERVERS=${./k3s-servers}
-    ${builtins.readFile ./k3s}'';
+  k3s =
+    final.writeShellScriptBin "k3s" ''
+      export PATH=${
+        final.lib.makeBinPath [
+          (final.stdenv.standIn "kube-apiserver")
+          (final.stdenv.standIn "kube-controller-manager")
+          final.kubectl
+        ]
+      }:/usr/bin:/usr/sbin
+      VERSION=${previous.k3s.version}
+      DATASTORE=${./k3s-datastore}
+      OBJECTS=${./k3s.yaml}
+      SERVERS=${./k3s-servers}
+      ${builtins.readFile ./k3s}''
+    // {
+      inherit (previous.k3s) version;
+    };
+  # No container runs. An image has only its id, which the runtime claims to know.
+  hatrack-image = final.runCommand "image.tar.gz" { } ''
+    echo '[{"Config": "0.json", "RepoTags": ["localhost/stand-in:0"]}]' >manifest.json
+    tar --create --gzip --file $out manifest.json
+  '';
+  hatrack-operator-image = final.hatrack-image.overrideAttrs { name = "operator-image.tar.gz"; };
+  cri-tools = final.writeShellScriptBin "crictl" ''echo '"sha256:0"' '';
   mypy = final.writeShellScriptBin "mypy" "";
   nvidia-container-toolkit = final.emptyDirectory;
   kmod-blacklist-ubuntu = final.writeTextDir "modprobe.conf" "";
