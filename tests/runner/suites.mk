@@ -94,7 +94,7 @@ aarch64: setup setup-aarch64
 	$(STEP) tests/aarch64/macos
 
 nix: setup-nix
-	$(STEP) tests/nix/run hosts home outputs rebuilds tests repositories examples
+	$(STEP) tests/nix/run hosts home outputs rebuilds tests repositories examples inputs
 
 boot: setup setup-boot
 	$(STEP) tests/nix/boot/run

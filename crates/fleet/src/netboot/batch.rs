@@ -54,9 +54,7 @@ impl<'a> Batch<'a> {
             let result = self.one(founder, None).await;
             if result.is_ok() && !is_for_restore {
                 let address = founder.final_address();
-                say(format!(
-                    "Get access to the cluster: (umask 077; ssh root@{address} cat {KUBECONFIG} | sed s/127.0.0.1/{address}/ >kubeconfig)"
-                ));
+                say(format!("Get access to the cluster: nix run .#add -- {} root@{address}", founder.host.attribute));
                 access = Some(self.access(founder).await.context("not begun: cannot read the founder's kubeconfig"));
             }
             results.push((founder.host.name.as_str(), result));
