@@ -5,6 +5,7 @@
 //! * `tutorial`: the commands of `docs/tutorial.md` do what it says.
 //! * `tunnel`: phones come to the wearer's computer, through a real sshd and adb.
 //! * `peers`: clusters lend hats to each other. `rdf`: other programs read their exports.
+//! * `released`: people, peers, runs and builds of a release are restored into today's cluster.
 //! * `files`: damaged and oversized files.
 //! * `monitoring`, `logs`, `history`: the owner hears of trouble, and sees what has happened.
 //! * `society`: AI agents run, remember, signal and propose.
@@ -42,6 +43,7 @@ mod people;
 mod person;
 mod programs;
 mod rdf;
+mod released;
 #[allow(clippy::needless_pass_by_value, reason = "JSON is written in place")]
 mod society {
     mod lab;

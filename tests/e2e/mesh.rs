@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use hatrack_api::ClusterNode;
 use hatrack_fixtures::faketime::shifted;
-use hatrack_fixtures::{is_root, machine_copy};
+use hatrack_fixtures::{is_root, machine_copy, released};
 use hatrack_repair_harness::{Lora, Mesh, NatsServer};
 use hatrack_testbed::{ControlPlane, Options, PrivateControlPlane, Program, program};
 use k8s_openapi::jiff::Timestamp;
@@ -96,4 +96,25 @@ async fn report_makes_no_node_ready_and_is_dropped_for_an_unknown_or_revoked_one
     assert!(shed["devices"].is_null() && shed["summary"].is_null(), "{shed}");
     assert!(shed["mesh"]["heardAt"].as_str().unwrap().parse::<Timestamp>().unwrap() <= Timestamp::now());
     assert!(status("stolen").await["mesh"].is_null() && nodes.get_opt("nobody").await.unwrap().is_none());
+}
+
+#[tokio::test]
+async fn report_of_a_released_bridge_reaches_the_node_whole() {
+    const REPORT: &str = "radio/report.json";
+    for release in released::with(REPORT) {
+        let (server, folder) = (NatsServer::start().await, TempDir::new().unwrap());
+        let (_plane, nodes, _operator) = cluster(&server, &folder).await;
+        let client = async_nats::connect(server.url()).await.unwrap();
+        let shown = async || json!(nodes.get("shed-1").await.unwrap().status)["mesh"].take();
+        hatrack_repair_harness::until("the report", async || {
+            client.publish("ops.report.home.shed-1", release.text(REPORT).into()).await.unwrap();
+            shown().await.is_object()
+        })
+        .await;
+
+        // The operator corrects a time that is ahead of its clock.
+        let mut report = release.json(REPORT);
+        report.as_object_mut().unwrap().retain(|field, value| field != "heardAt" && !value.is_null());
+        released::is_whole(&report, &shown().await);
+    }
 }

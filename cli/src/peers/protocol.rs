@@ -116,3 +116,22 @@ pub struct Offer {
     pub term_seconds: Option<i64>,
     pub worn: bool,
 }
+
+#[cfg(test)]
+mod tests {
+    use hatrack_fixtures::released;
+
+    use super::*;
+
+    /// Lender and borrower are upgraded by different people.
+    #[test]
+    fn replies_of_a_released_lender_are_read_and_written_alike() {
+        const REPLIES: &str = "peers/replies.jsonl";
+        for release in released::with(REPLIES) {
+            for line in release.text(REPLIES).lines() {
+                let reply: Reply = serde_json::from_str(line).unwrap();
+                released::is_whole(&line.parse().unwrap(), &serde_json::json!(reply));
+            }
+        }
+    }
+}

@@ -5,6 +5,7 @@
 use std::path::Path;
 use std::process::Command;
 
+use hatrack_fixtures::released;
 use hatrack_testbed::Program;
 
 fn plugin(folder: &Path) -> Program {
@@ -29,4 +30,9 @@ async fn a_wrong_folder_of_the_kubelet_is_named() {
     let plugin = plugin(folder.path());
     plugin.says("set --kubelet").await;
     assert_eq!(plugin.end().await.code(), Some(2));
+}
+
+#[test]
+fn commands_and_flags_of_the_releases_still_exist() {
+    released::must_have("hatrack-dra.txt", &released::usage(env!("CARGO_BIN_EXE_hatrack-dra").as_ref()));
 }

@@ -8,6 +8,7 @@ use std::path::Path;
 use async_nats::{Client, ConnectOptions, Event, Request};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use hatrack_fixtures::released;
 use hatrack_lend_harness::Queue;
 use hatrack_testbed::{PATIENCE, Program, soon};
 use nix::sys::signal::Signal;
@@ -236,4 +237,40 @@ async fn mistakes_are_refused_with_their_cause() {
     }
     queue.kill();
     shell.assert_output(&format!("{run} -- true"), 2, "failed to reach the queue").await;
+}
+
+#[test]
+fn commands_and_flags_of_the_releases_still_exist() {
+    released::must_have("hatrack-lend.txt", &released::usage(env!("CARGO_BIN_EXE_hatrack-lend").as_ref()));
+}
+
+/// Each owner upgrades a computer in its own time.
+#[tokio::test]
+async fn keys_settings_and_lender_of_a_release_still_work() {
+    for release in released::with("lending") {
+        let mut queue = queue().await;
+        for (name, place) in [
+            ("queue.toml", "queue.toml"),
+            ("lend.toml", ".config/hatrack/lend.toml"),
+            ("sender.key", ".local/state/hatrack-lend/sender.key"),
+            ("lender.key", "bob/.local/state/hatrack-lend/lender.key"),
+        ] {
+            let text = release.text(&format!("lending/{name}")).replace("127.0.0.1:4223", &queue.address());
+            fs::write(queue.file(place), text).unwrap();
+        }
+        queue.restart().await;
+
+        let sender = waiting(&queue, "--output result -- echo hello").await;
+        let mut bob = Lender::connect(&queue, "bob").await;
+        bob.pull("amd64").await;
+
+        let mut answers = Vec::new();
+        for call in release.text("lending/calls.jsonl").lines() {
+            answers.push(bob.call(call.parse().unwrap()).await);
+        }
+        release.must_have("lending/answers.txt", &released::facts(&answers.into()));
+
+        ends(sender, 3, "on bob").await;
+        assert_eq!(fs::read_to_string(queue.file("result")).unwrap(), "hello\n");
+    }
 }

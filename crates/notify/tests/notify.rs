@@ -4,6 +4,8 @@
 
 use std::process::Command;
 
+use hatrack_fixtures::released;
+
 fn error(url: Option<&str>) -> String {
     let folder = tempfile::tempdir().unwrap();
     if let Some(url) = url {
@@ -22,4 +24,9 @@ fn a_file_without_a_topic_is_named_and_not_shown() {
     for url in ["s3cret", "http://127.0.0.1", "ftp://127.0.0.1/s3cret"] {
         assert_eq!(error(Some(url)), "error: url has no URL of a topic\nhint: write it as https://SERVER/TOPIC\n");
     }
+}
+
+#[test]
+fn commands_and_flags_of_the_releases_still_exist() {
+    released::must_have("hatrack-notify.txt", &released::usage(env!("CARGO_BIN_EXE_hatrack-notify").as_ref()));
 }

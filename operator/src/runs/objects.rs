@@ -232,3 +232,37 @@ pub fn role_binding(job: &Job, origin: &Origin, policy: Option<&HatPolicy>) -> V
     };
     json!({"metadata": owned_by(job), "roleRef": {"apiGroup": RBAC, "kind": "Role", "name": job.name_any()}, "subjects": subjects})
 }
+
+#[cfg(test)]
+mod tests {
+    use hatrack_api::Hat;
+    use hatrack_fixtures::released::{self, is_whole};
+    use serde::de::DeserializeOwned;
+
+    use super::*;
+
+    fn read<K: DeserializeOwned>(objects: &[Value], kind: &str) -> K {
+        serde_json::from_value(objects.iter().find(|object| object["kind"] == kind).unwrap().clone()).unwrap()
+    }
+
+    /// A run that began before an upgrade is tended, and gets no second Job.
+    #[test]
+    fn job_of_a_release_still_belongs_to_its_binding() {
+        for file in ["runs/objects.json", "builds/objects.json"] {
+            for release in released::with(file) {
+                let objects = release.objects(file);
+                let (hat, binding): (Hat, HatBinding) = (read(&objects, "Hat"), read(&objects, "HatBinding"));
+                let stored: Job = read(&objects, "Job");
+                is_whole(&read(&objects, "HatBinding"), &json!(binding));
+
+                let origin = Origin::of(&stored).unwrap();
+                is_whole(&stored.annotations()[ORIGIN].parse().unwrap(), &json!(origin));
+
+                let today = job(&binding, hat.spec.run.as_ref(), "helper").unwrap();
+                let today: Job = serde_json::from_value(today).unwrap();
+                assert_eq!((today.name_any(), today.finalizers()), (stored.name_any(), stored.finalizers()));
+                assert_eq!(stored.labels()[run::LABEL], origin.uid);
+            }
+        }
+    }
+}

@@ -72,6 +72,8 @@ fn changes(data: &BTreeMap<String, String>, key: &str, change: impl FnOnce(&mut 
 
 #[cfg(test)]
 mod tests {
+    use hatrack_fixtures::released;
+
     use super::*;
 
     #[test]
@@ -101,6 +103,21 @@ mod tests {
         let (short, enough) = (|limit| Memory::Short { limit }, |limit| Memory::Enough { peak: 1, limit });
         assert_eq!(kept(&[short(8), enough(16), enough(16)]), [8, 1]);
         assert_eq!(kept(&[short(8), short(16), enough(8)]), [1]);
+    }
+
+    #[test]
+    fn peaks_of_a_release_are_continued() {
+        const OBJECTS: &str = "builds/objects.json";
+        for release in released::with(OBJECTS) {
+            let objects = release.objects(OBJECTS);
+            let named = |name: &str| objects.iter().find(|object| object["metadata"]["name"] == name).unwrap().clone();
+            let data = serde_json::from_value::<ConfigMap>(named(PEAKS)).unwrap().data.unwrap();
+            let binding: hatrack_api::HatBinding = serde_json::from_value(named("building")).unwrap();
+            let key = binding.spec.run.unwrap().build.unwrap().key(&binding.spec.hat);
+
+            let changed = changes(&data, &key, |_| {});
+            released::is_whole(&data[&key].parse().unwrap(), &changed[&key].as_str().unwrap().parse().unwrap());
+        }
     }
 
     #[test]

@@ -72,3 +72,27 @@ pub struct Settings {
 pub fn short_hash(entry: &Entry) -> &str {
     entry.hash.get(..16).unwrap_or(&entry.hash)
 }
+
+#[cfg(test)]
+mod tests {
+    use hatrack_fixtures::released;
+    use serde::de::DeserializeOwned;
+
+    use super::*;
+
+    fn is_read_and_written_alike<T: Serialize + DeserializeOwned>(file: &str) {
+        for release in released::with(file) {
+            for line in release.text(file).lines() {
+                let message: T = serde_json::from_str(line).unwrap();
+                released::is_whole(&line.parse().unwrap(), &serde_json::json!(message));
+            }
+        }
+    }
+
+    /// A machine behind a radio is upgraded only when somebody visits it.
+    #[test]
+    fn calls_and_replies_of_a_release_are_understood() {
+        is_read_and_written_alike::<Call>("radio/calls.jsonl");
+        is_read_and_written_alike::<Reply>("radio/replies.jsonl");
+    }
+}
