@@ -11,7 +11,7 @@ esac"#;
 
 /// Its release has not lost its support on any day on which this test runs.
 const GOOD: &str = r#"echo '"99.11"'"#;
-const BROKEN: &str = r#"printf 'error:\n  while evaluating %s\n\n  error: undefined variable\n' $name >&2; exit 1"#;
+const BROKEN: &str = r"printf 'error:\n  while evaluating %s\n\n  error: undefined variable\n' $name >&2; exit 1";
 
 fn flake(hosts: &[(&str, &str)]) -> Deployer {
     let deployer = crate::deployer();
