@@ -96,9 +96,10 @@ encrypt() {
   rm "$work/plain"
 }
 
-# sops quotes a value that it cannot decrypt. The statuses are those of its cmd/sops/codes.
+# .sops.yaml may have the conflict of a merge until it is written again below. sops quotes a value that it cannot decrypt.
+# The statuses are those of its cmd/sops/codes.
 decrypt() {
-  sops decrypt --output-type json "$1" 2>/dev/null || case $? in
+  sops --config /dev/null decrypt --output-type json "$1" 2>/dev/null || case $? in
   25 | 51) fail "$1 was changed without sops" "take that change back, and make it with \`sops edit $1\`" ;;
   128) fail "none of your keys opens $1" "an administrator who can read it must run \`nix run .#init\` with your key in hosts/owners.pub" ;;
   *) fail "sops cannot decrypt $1" "\`sops decrypt $1\` says why" ;;
@@ -121,7 +122,7 @@ share() {
 # sops decides, because it tries each key of the file, and also those of SOPS_AGE_KEY, of SOPS_AGE_KEY_CMD and of plugins.
 is_owner() {
   owners=$(IFS=, && echo "${recipients[*]}")
-  [ -n "$owners" ] && encrypt "$work/probe.json" "$owners" json <<<'{"a": "b"}' && sops decrypt "$work/probe.json" >/dev/null 2>&1
+  [ -n "$owners" ] && encrypt "$work/probe.json" "$owners" json <<<'{"a": "b"}' && sops --config /dev/null decrypt "$work/probe.json" >/dev/null 2>&1
 }
 
 owner_key=${SOPS_AGE_KEY_FILE:-${XDG_CONFIG_HOME:-$HOME/.config}/sops/age/keys.txt}
@@ -135,7 +136,7 @@ if [ ! -f hosts/owners.pub ] || ! is_owner; then
   owner=$(age-keygen -y "$owner_key" | sed -n 1p) ||
     fail "age-keygen cannot tell the public key of $owner_key" "write your public key (age1…) into hosts/owners.pub; the key of a plugin also needs that plugin in the PATH"
   [ ! -f hosts/owners.pub ] ||
-    fail "your key $owner is not in hosts/owners.pub, so you cannot read the secrets" "copy your old key back to $owner_key, or ask an administrator to add this key to hosts/owners.pub and to run \`nix run .#init\`"
+    fail "your key $owner is not in hosts/owners.pub, so you cannot read the secrets" "copy your old key back to $owner_key, or ask an administrator to add this key to hosts/owners.pub and to run \`nix run .#init\` (docs/day-2.md of hatrack, \"Add a person\")"
   echo "$owner" >hosts/owners.pub
   owners=$owner
 fi
@@ -372,6 +373,8 @@ jq --raw-output 'to_entries[] | select(.value.proposedSigner)
   | "no person can sign orders for \(.key); to become its first signer, add to its configuration:\n  \(.value.proposedSigner)"' <<<"$hosts" >&2
 jq --raw-output '.[].undeclared[]? | "warning: \(.)"' <<<"$hosts" >&2
 [ ! -f "$work/missing" ] || cat "$work/missing" >&2
+# `add` does these things, or says them when it is done.
+[ -z "${HATRACK_ADDING-}" ] || exit 0
 say "a machine that is not a member of Kubernetes gets its enrollment token from \`nix run .#install\`, once the founder runs"
 say "commit the new files: all secrets in them are encrypted"
 say "keep safe: $owner_key, without which neither the secrets nor the backups of \`nix run .#backup\` can be read"

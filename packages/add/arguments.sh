@@ -12,8 +12,8 @@ After an interruption, run the same command again. It never erases a machine tha
 
   --class CLASS        control-plane, gpu-worker, phone-orchestrator or worker [default: control-plane for the first
                        machine, then the class that matches its devices]
-  --disk DISK          the disk for the system, by any of its names on the machine; give two for a ZFS mirror
-                       [default: the only disk]
+  --disk DISK          the disk for the system, by any of its names on the machine; repeat the option for a ZFS
+                       mirror of two [default: the only disk]
   --disk-key FILE      encrypt the disks, with the passphrase in FILE
   --address ADDRESS    the address of the host [default: the one at which ssh has reached the machine]
   --ssh-key FILE       the public key that may log in as root, if the cluster has none yet [default: the one with
@@ -35,6 +35,10 @@ parse_own_arguments() {
       own_usage
       exit 0
       ;;
+    --?*=*)
+      set -- "${1%%=*}" "${1#*=}" "${@:2}"
+      continue
+      ;;
     --dry-run) only_propose=yes ;;
     --class | --disk | --address | --ssh-key | --owner)
       [ -n "${2-}" ] || fail "$1 needs a value" "see --help"
@@ -53,7 +57,7 @@ parse_own_arguments() {
     shift
   done
 
-  parse_arguments "${common[@]}"
+  app=add parse_arguments "${common[@]}"
   check_own_arguments
 }
 

@@ -15,8 +15,11 @@ refuse_registered_name() {
   if ! node=$(in_cluster get clusternodes.society.zeta.io "$name" --ignore-not-found --output json 2>"$work/answer"); then
     tail -n 1 "$work/answer" >&2
     founder=$(of_hosts 'first(.[] | select(.founds) | "\(.name) root@\(.address)")')
+    [ ! -f "hosts/${founder% *}/.unfinished" ] ||
+      fail "the first machine, ${founder% *}, is not installed yet" \
+        "\`nix run .#add -- $founder\` completes it. If that host was a mistake, remove it with $(removal_of "${founder% *}"); $outcome"
     fail "cannot ask the cluster that $name is to join" \
-      "\`nix run .#add -- ${founder:-FOUNDER root@ADDRESS}\` completes its first machine, and gives you access; $outcome"
+      "\`nix run .#add -- ${founder:-FOUNDER root@ADDRESS}\` gives you access, and erases nothing; $outcome"
   fi
 
   # Until an agent has reported, it is only the manifest of a machine that is expected.
@@ -72,7 +75,8 @@ give_access() {
 say_what_follows() {
   say "$name is Ready. Commit the repository: its secrets are encrypted"
   if [ "$(fact founds)" = true ]; then
-    say "next: add the other machines. In \`nix develop\`, hatrack and kubectl use $ADMIN_KUBECONFIG"
+    say "keep a copy of your age key in another place: without it, neither the secrets nor the backups can be read"
+    say "you can add other machines now. In \`nix develop\`, hatrack and kubectl use $ADMIN_KUBECONFIG"
   else
     say "the other hosts learn of $name, for monitoring and repair, with the next \`nix run .#update\`"
   fi

@@ -92,8 +92,9 @@ may_be_host() { ! is_address "$network_name" || [[ $network_name = "$new_address
 
 # For a host that `add` must not erase: makes sure that the machine runs it, and prepares the wait for its node.
 find_installed_machine() {
-  local taken="choose another name; \`nix run .#install -- $name $target\` erases this machine and installs it as $name"
   read_facts
+  local taken
+  taken="check the address, because $name is at $(fact address). Another machine needs another name. $outcome"
   system_port=${ssh_options[1]} new_port=${port_after:-$(fact sshPorts | sed -n 1p)} new_address=$(fact address) moves=no
   target=$installed
 
@@ -118,7 +119,7 @@ find_installed_machine() {
     say "$name is installed already"
   elif [ "$(surveyed_value installer)" = yes ]; then
     fail "$name is a host of the flake already, but $target runs an installer" \
-      "if it was just installed, remove its USB stick, restart it, and run this command again. Otherwise $taken"
+      "if it was just installed, remove its USB stick, restart it, and run this command again. To erase it and install $name again, use \`nix run .#install\`"
   else
     fail "the name $name is taken by a host of the flake, which $target does not run" "$taken"
   fi

@@ -58,7 +58,7 @@ ask_for_disks() {
   local numbers number
   say "$target has several disks:"
   list_candidates
-  has_terminal || fail "cannot tell which disk of $target is meant" "name it with --disk, as in --disk $(best_id "${candidates[0]}" || echo ID), or give two for a mirror; $outcome"
+  has_terminal || fail "cannot tell which disk of $target is meant" "name it with --disk, as in --disk $(best_id "${candidates[0]}" || echo ID), and repeat that option for a mirror; $outcome"
 
   read -r -a numbers -p "Type the number of the disk for the system, or two numbers for a mirror: " </dev/tty || numbers=()
   [[ "${numbers[*]} " =~ ^([1-9][0-9]{0,2}\ ){1,2}$ ]] || fail "\`${numbers[*]}\` is not one or two numbers" "$outcome"

@@ -12,6 +12,14 @@ enter_repository() {
 
   exec 8>"$git_folder/hatrack-add-host-$name.lock"
   flock --nonblock 8 || fail "another \`add\` is at work on $name" "wait until it ends, or interrupt it"
+
+  # To add a file would mark its conflict as resolved. `init` writes .sops.yaml anew.
+  local unmerged
+  unmerged=$(git diff --name-only --diff-filter=U -- . ':!.sops.yaml' | sort --unique | paste --serial --delimiters ' ')
+  [ -z "$unmerged" ] || fail "a merge has left conflicts in $unmerged" "resolve them, and run this command again; $outcome"
+
+  # git leaves the mark behind when it takes a host away.
+  [ "$(ls --almost-all "$host_folder" 2>/dev/null)" != .unfinished ] || rm --recursive "$host_folder"
 }
 
 # in_turn WHAT COMMAND...: several `add` may run at once. They write one repository, and each evaluation takes a gigabyte.
@@ -45,12 +53,15 @@ of_hosts() { jq --raw-output --arg name "$name" "${@:2}" "$1" <<<"$hosts"; }
 
 own() { of_hosts ".[\$name].$1 // empty"; }
 
+# removal_of NAME: prints the command that takes back a host which was never installed.
+removal_of() { echo "\`git rm -rf hosts/$1\`"; }
+
 is_first() { [ "$(of_hosts 'del(.[$name]) | length')" = 0 ]; }
 
 find_state() {
   if [ "$(of_hosts 'has($name)')" = true ]; then
     if [ -f "$host_folder/.unfinished" ]; then state=unfinished; else state=installed; fi
-  elif [ -f "$host_folder/.unfinished" ]; then
+  elif [[ -f $host_folder/.unfinished && -f $host_folder/machine.json ]]; then
     refuse_unread_host
   elif [ -e "$host_folder" ]; then
     fail "the name $name is taken: $host_folder exists, but is no host of the flake" "choose another name, \`git add\` that folder, or remove it; $outcome"
@@ -87,7 +98,7 @@ stage() {
 
 stage_host() {
   stage "$host_folder"/{default.nix,facter.json,host.age,host.pub,keeper.pub,machine.json,mesh.pub,secrets.yaml} \
-    hosts/{cluster.nix,owners.pub,secrets.yaml} .sops.yaml k8s/hats/policy.yaml
+    hosts/{cluster.nix,owners.pub,secrets.yaml} k8s/hats/policy.yaml
 }
 
 # The folder appears as a whole, with its mark.
@@ -136,8 +147,7 @@ fill_in_cluster() {
 }
 
 make_secrets() {
-  local status=0
-  hatrack-init || status=$?
+  HATRACK_ADDING=yes hatrack-init || fail "cannot make the secrets of $name" "correct the error above, and run this command again; $outcome"
   stage_host
-  [ $status = 0 ] || fail "cannot make the secrets of $name" "correct the error above, and run this command again; $outcome"
+  stage .sops.yaml
 }

@@ -72,11 +72,15 @@ parse_arguments() {
   done
   case ${#positional[@]} in
   1 | 2) ;;
-  *) fail "NAME and HOST are required" "see --help" ;;
+  0) fail "NAME and HOST are required" "see --help" ;;
+  *) fail "\`${positional[2]}\` is one argument too many" "give NAME and HOST, and one value for each option; see --help" ;;
   esac
   name=${positional[0]}
-  [[ $name != *@* ]] || fail "$name is not the name of a host" "the name comes first: nix run .#install -- NAME root@ADDRESS"
+  [[ $name != *@* ]] || fail "$name is not the name of a host" "the name comes first: nix run .#${app:-install} -- NAME root@ADDRESS"
   target=${positional[1]-}
+  # ssh would take a URL, but nixos-anywhere does not, and would fail only after the restart.
+  [[ $target != *://* && ! $target =~ ^[^:]*:[0-9]*$|\]:[0-9]*$ ]] ||
+    fail "\`$target\` is not USER@HOST" "leave out ssh:// and the port, and give that with --port"
   # ssh takes an IPv6 address without the brackets that a URL needs.
   case $target in *\[*\]) target=${target/\[/} target=${target%\]} ;; esac
   wait_seconds=$(in_seconds --wait "$wait")
