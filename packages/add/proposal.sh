@@ -91,7 +91,8 @@ host_nix() {
 
 # The files of a host that is described already decide. An option that says something else must not be passed over.
 refuse_other_wishes() {
-  local wanted hint="edit $host_folder, or remove it with $(removal_of "$name") to have it proposed again; $outcome"
+  local wanted hint
+  hint="edit $host_folder, or remove it with $(removal_of "$name") to have it proposed again; $outcome"
   say "continuing with the host in $host_folder"
   [ "${wanted_class:-$(own class)}" = "$(own class)" ] || fail "$name is described as a $(own class), not as a $wanted_class" "$hint"
   [ -z "$wanted_address" ] || same_address "$wanted_address" "$(own address)" || fail "$name is described with the address $(own address)" "$hint"
