@@ -16,11 +16,6 @@ let
       };
     in
     outputs.nixosConfigurations;
-  # `nix run .#init` has not run in the template.
-  withoutInit = {
-    hatrack.secrets.file = lib.mkForce null;
-    hatrack.k3s.tokenFile = "/run/token";
-  };
   warningsOf = host: module: (host.extendModules { modules = [ module ]; }).config.warnings;
   isOnly = start: warnings: map (lib.hasPrefix start) warnings == [ true ];
 
@@ -73,7 +68,8 @@ let
   promises = {
     "a repository of the releases gets one warning, about its input" =
       isOnly "inputs.hatrack.url in flake.nix is ${old}," (hostsOf released).control-1.config.warnings;
-    "the template gets no warning" = warningsOf (hostsOf ../../template).gpu-1 withoutInit == [ ];
+    "a repository with another input gets no warning" =
+      (hostsOf ../released/374033c9/repository).gpu-1.config.warnings == [ ];
     "the old repository of Argo CD gets one warning" = isOnly "hatrack.argocd.repository is" (
       warningsOf self.nixosConfigurations.control-1 {
         hatrack.argocd.repository = lib.mkForce "https://github.com/${path}";
