@@ -165,7 +165,7 @@ async fn a_founder_with_a_static_address_is_reached_there() {
     run.says("moves to its static address 10.99.0.7").await;
     run.says("Type \"erase 2\"").await;
     run.types("erase 2").await;
-    run.ends(0, "ssh root@10.99.0.7 cat").await;
+    run.ends(0, "nix run .#add -- host-1 root@10.99.0.7").await;
     let calls = room.deployer.read("calls");
     assert!(calls.contains("| 10.99.0.31,10.99.0.7 ssh-ed25519 AAA1 |"), "{calls}");
     assert!(calls.ends_with("| https://10.99.0.7:6443\n"), "{calls}");
