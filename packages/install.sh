@@ -66,7 +66,7 @@ main() {
   await_ready
   judge_keys
   [[ $(fact founds) != true || $dry_run = yes || $for_restore = yes ]] ||
-    say "get access to the cluster: $(access_from "$name" "$installed")$(ssh_flags)"
+    say "get access to the cluster: $(access_from "$name" "$(as_arguments)")"
   [ "$for_restore" = no ] || say "k3s on $name waits for the restore: nix run .#restore -- BACKUP"
   [ "$dry_run" = no ] ||
     say "This was a dry run: nothing was changed. DISKO-SCRIPT and TOPLEVEL stand for the output of \`nix build\`, EXTRA-FILES for a temporary folder outside the repository"

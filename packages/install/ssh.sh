@@ -93,8 +93,9 @@ as_typed() {
   printf %s "$1"
 }
 
-# Prints the options with which another app reaches the machine as it is now.
-ssh_flags() {
+# Prints the target and the options with which another app reaches the machine as it is now.
+as_arguments() {
+  if [ ${#redirect[@]} -gt 0 ] && [[ $installed =~ @[0-9.]+$|: ]]; then printf %s "root@${redirect[1]#*=}"; else printf %s "$installed"; fi
   [ "${ssh_options[1]}" = "$configured_port" ] || printf ' --port %s' "${ssh_options[1]}"
   [ -z "$identity" ] || printf ' --identity %q' "$identity"
 }

@@ -16,6 +16,11 @@ let
       };
     in
     outputs.nixosConfigurations;
+  # `nix run .#init` has not run for the clusters below.
+  withoutInit = {
+    hatrack.secrets.file = lib.mkForce null;
+    hatrack.k3s.tokenFile = "/run/token";
+  };
   warningsOf = host: module: (host.extendModules { modules = [ module ]; }).config.warnings;
   isOnly = start: warnings: map (lib.hasPrefix start) warnings == [ true ];
 
