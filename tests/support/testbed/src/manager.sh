@@ -6,6 +6,14 @@
 # systemd runs only where /run/systemd/system exists, so the mount namespace has one. When the PID namespace ends, so do all units.
 set -u
 folder=$1
+
+# The package that has these units would enable a bus for every user of the computer.
+units=$folder/config/systemd/user
+printf '[Socket]\nListenStream=%%t/bus\n' >"$units/dbus.socket"
+printf '[Service]\nExecStart=%s --session --address=systemd: --nofork --nopidfile --systemd-activation\n' "$(command -v dbus-daemon)" >"$units/dbus.service"
+mkdir "$units/sockets.target.wants"
+ln -s ../dbus.socket "$units/sockets.target.wants"
+
 cgroup=/sys/fs/cgroup/systemd/hatrack-test-$$
 mkdir "$cgroup" 2>/dev/null && echo $$ >"$cgroup/cgroup.procs"
 # shellcheck disable=SC2016 # expanded by the inner shell
