@@ -90,7 +90,7 @@ impl Attach {
     /// Removes what a killed keeper could not, with the servers that it left.
     fn sweep(&self) -> Result<()> {
         for path in self.folders()? {
-            if is_free(&path.join("users")) && is_free(&path.join("keeper")) {
+            if is_free(&path.join("keeper")) && !has_users(&path) {
                 end_processes_in(&path);
                 let _ = fs::remove_dir_all(&path);
             }
@@ -138,6 +138,11 @@ impl Folder {
 /// Whether nobody holds a lock on the file; one that was never made is free.
 fn is_free(path: &Path) -> bool {
     File::open(path).map_or(true, |file| file.try_lock().is_ok())
+}
+
+/// Only a shared lock is a user. The `flock` of a killed keeper still takes its exclusive lock when the last user has gone.
+fn has_users(folder: &Path) -> bool {
+    File::open(folder.join("users")).is_ok_and(|users| users.try_lock_shared().is_ok() && users.try_lock().is_err())
 }
 
 /// Ends the servers whose working folder is `path`: nothing else ever works there.

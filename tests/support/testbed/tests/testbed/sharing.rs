@@ -3,6 +3,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test ends at the first thing that fails")]
 
+use std::fs::File;
 use std::io::{BufRead as _, BufReader, Lines, Write as _};
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
@@ -113,6 +114,17 @@ fn wait_until_gone(folder: &Path) {
     }
 }
 
+/// Waits for an exclusive lock on the file.
+fn lock(path: &Path) -> File {
+    let file = File::open(path).unwrap();
+    let start = Instant::now();
+    while file.try_lock().is_err() {
+        assert!(start.elapsed() < hatrack_testbed::PATIENCE, "{} is still locked", path.display());
+        std::thread::sleep(Duration::from_millis(50));
+    }
+    file
+}
+
 /// Removes the lock beside `folder`: with these assets nobody will come again.
 fn forget(folder: &Path) {
     std::fs::remove_dir_all(folder.parent().unwrap()).unwrap();
@@ -156,13 +168,23 @@ fn a_killed_process_leaves_nothing_behind() {
 #[test]
 fn what_a_killed_keeper_left_is_removed_by_the_next_user() {
     let assets = assets();
-    let user = User::start("sharing::subprocess_has_its_own", assets.path());
+    let mut user = User::start("sharing::subprocess_has_its_own", assets.path());
     let left = user.folder.clone();
     // The keeper leads the process group of the servers. Without it nobody sees the user go.
     let keeper = getpgid(Some(processes_in(&left)[0])).unwrap();
     kill(keeper, Signal::SIGKILL).unwrap();
+    drop(lock(&left.join("keeper")));
+
+    let neighbour = User::start("sharing::subprocess_has_its_own", assets.path());
+    assert!(user.is_served(), "a control plane that has a user was removed");
+    let folder = neighbour.folder.clone();
+    neighbour.kill();
+    wait_until_gone(&folder);
+
     user.kill();
     assert!(left.exists() && !processes_in(&left).is_empty());
+    // On a busy machine, the keeper's `flock` may still hold this when the next user comes.
+    let _orphan = lock(&left.join("users"));
 
     let next = User::start("sharing::subprocess_has_its_own", assets.path());
     wait_until_gone(&left);
