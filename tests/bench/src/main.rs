@@ -37,10 +37,10 @@ mod update;
 mod workload;
 mod writes;
 
-use std::process::ExitCode;
+use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, anyhow};
+use anyhow::{Context as _, Result, anyhow, ensure};
 use clap::{Parser, ValueEnum};
 use hatrack_service::program::show_error;
 use hatrack_testbed::{ControlPlane, Options, PrivateControlPlane};
@@ -114,22 +114,54 @@ enum Topic {
     History,
 }
 
-#[tokio::main]
-async fn main() -> ExitCode {
+impl Topic {
+    fn name(self) -> String {
+        format!("{self:?}").to_lowercase()
+    }
+}
+
+fn main() -> ExitCode {
     let Arguments { topics } = Arguments::parse();
-    let mut status = ExitCode::SUCCESS;
-    for topic in if topics.is_empty() { Topic::value_variants() } else { &topics } {
-        let (mut table, began) = (Table::default(), Instant::now());
-        let measured = timeout(LIMIT, Box::pin(measure(&mut table, *topic))).await;
-        let measured = measured.unwrap_or_else(|_| Err(anyhow!("it has not ended within {LIMIT:?}")));
-        let name = format!("{topic:?}").to_lowercase();
-        // What was measured before a failure is printed too, and the other topics still run.
-        if let Err(error) = table.print(&format!("{name}, in {} s", began.elapsed().as_secs())).and(measured) {
-            show_error(&error.context(format!("failed to measure `{name}`")));
-            status = ExitCode::FAILURE;
+    let measured = match topics.as_slice() {
+        [] => run_each(Topic::value_variants()),
+        [topic] => run(*topic),
+        topics => run_each(topics),
+    };
+
+    if let Err(error) = measured {
+        show_error(&error);
+        return ExitCode::FAILURE;
+    }
+    ExitCode::SUCCESS
+}
+
+/// Each topic gets a process of its own, because a panic aborts a program of the profile `packaged`.
+fn run_each(topics: &[Topic]) -> Result<()> {
+    let program = std::env::current_exe().context("failed to find this program")?;
+    let mut failed = Vec::new();
+    for topic in topics {
+        let name = topic.name();
+        let status = Command::new(&program).arg(&name).status().with_context(|| format!("failed to start `{name}`"))?;
+        if !status.success() {
+            failed.push(name);
         }
     }
-    status
+
+    ensure!(failed.is_empty(), "these topics have failed: {}", failed.join(" "));
+    Ok(())
+}
+
+#[tokio::main]
+async fn run(topic: Topic) -> Result<()> {
+    let mut table = Table::default();
+    let began = Instant::now();
+    let measured = timeout(LIMIT, Box::pin(measure(&mut table, topic))).await;
+    let measured = measured.unwrap_or_else(|_| Err(anyhow!("it has not ended within {LIMIT:?}")));
+
+    // What was measured before a failure is printed too.
+    let name = topic.name();
+    let printed = table.print(&format!("{name}, in {} s", began.elapsed().as_secs()));
+    printed.and(measured).with_context(|| format!("failed to measure `{name}`"))
 }
 
 async fn measure(table: &mut Table, topic: Topic) -> Result<()> {

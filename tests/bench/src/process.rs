@@ -7,11 +7,10 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 
-/// The program that an environment variable names.
+/// The program that an environment variable names. The path is absolute, because topics start programs in other folders.
 pub(crate) fn program(variable: &str) -> Result<PathBuf> {
-    std::env::var_os(variable)
-        .map(PathBuf::from)
-        .with_context(|| format!("{variable} names no program: run `make bench`"))
+    let path = std::env::var_os(variable).with_context(|| format!("{variable} names no program: run `make bench`"))?;
+    std::path::absolute(path).with_context(|| format!("{variable} is not a path"))
 }
 
 /// A running program; it ends with this value.
