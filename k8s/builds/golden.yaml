@@ -46,7 +46,7 @@ spec:
               type: RuntimeDefault
           containers:
             - name: hatrack
-              image: localhost/hatrack:0.1.0
+              image: localhost/hatrack:0.2.0
               imagePullPolicy: Never
               args:
                 - build

@@ -64,7 +64,7 @@ spec:
         # It goes on beside zot, which starts when the public key is written.
         - name: tokens
           restartPolicy: Always
-          image: localhost/hatrack-operator:0.1.0
+          image: localhost/hatrack-operator:0.2.0
           imagePullPolicy: Never
           args: [tokens]
           ports:

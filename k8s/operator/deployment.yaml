@@ -45,7 +45,7 @@ spec:
           effect: NoSchedule
       containers:
         - name: operator
-          image: localhost/hatrack-operator:0.1.0
+          image: localhost/hatrack-operator:0.2.0
           imagePullPolicy: Never
           args: [run]
           env:

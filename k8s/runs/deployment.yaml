@@ -24,12 +24,12 @@ spec:
           type: RuntimeDefault
       containers:
         - name: controller
-          image: localhost/hatrack-operator:0.1.0
+          image: localhost/hatrack-operator:0.2.0
           imagePullPolicy: Never
           args: [runs]
           env:
             - name: HATRACK_HELPER_IMAGE
-              value: localhost/hatrack:0.1.0
+              value: localhost/hatrack:0.2.0
           resources:
             requests:
               cpu: 10m

@@ -101,5 +101,5 @@ leave_foreign "$namespace" registry
 apply_registry
 give_hats
 pick configmaps.yaml '.metadata.name == "golden"' | apply -
-pick golden.yaml '.kind != "Hat"' | apply -
+pick golden.yaml '.kind != "Hat"' | with_common_tag | apply -
 build_runner

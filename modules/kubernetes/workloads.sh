@@ -31,6 +31,16 @@ on_control_planes() {
     | .spec.template.spec += {nodeSelector: {($role): "true"}, tolerations: [{key: $role, operator: "Exists", effect: "NoSchedule"}]}'
 }
 
+archive=$(tar --extract --gzip --to-stdout --file "$IMAGE" manifest.json)
+readonly archive
+
+# Hosts are updated one by one, and some may stay behind. A pod starts on all of them only with the last tag, which each version has.
+with_common_tag() {
+  jq --argjson archive "$archive" '
+    ($archive[0].RepoTags[-1] | split(":")[-1]) as $tag
+    | (.. | strings) |= sub("^(?<image>localhost/hatrack(-operator)?):.*"; "\(.image):\($tag)")'
+}
+
 # wait_for_image NAME ID
 wait_for_image() {
   local end=$((SECONDS + ${PATIENCE:-300})) socket=unix:///run/k3s/containerd/containerd.sock said
@@ -46,12 +56,11 @@ wait_for_image() {
 
 # deploy NAMESPACE NAME MANIFEST
 deploy() {
-  local archive id
-  on_control_planes <<<"$3" | apply -
-  # An upgrade can keep the tag. The id of each node's image is in the pod template, so that a new one restarts the pod.
-  archive=$(tar --extract --gzip --to-stdout --file "$IMAGE" manifest.json)
+  local id
+  on_control_planes <<<"$3" | with_common_tag | apply -
+  # An upgrade keeps the tag. The id of each node's image is in the pod template, so that a new one restarts the pod.
   id=sha256:$(jq --raw-output '.[0].Config | rtrimstr(".json")' <<<"$archive")
-  wait_for_image "$(jq --raw-output '.[0].RepoTags[0]' <<<"$archive")" "$id"
+  wait_for_image "$(jq --raw-output '.[0].RepoTags[-1]' <<<"$archive")" "$id"
   kubectl patch deployment "$2" --namespace "$1" --type merge \
     --patch "$(jq --null-input --arg key "image.society.zeta.io/$NODE" --arg id "$id" '.spec.template.metadata.annotations[$key] = $id')" >&2
 }

@@ -34,7 +34,8 @@ impl Server {
     /// Runs the script on a node whose system has the image `built`, while k3s has `imported`. Returns its success and its messages.
     async fn switch(&self, node: &str, built: &str, imported: &str) -> (bool, String) {
         let folder = self.folder.path();
-        let manifest = json!([{"Config": format!("{built}.json"), "RepoTags": ["localhost/hatrack-operator:1"]}]);
+        let tags = ["localhost/hatrack-operator:2", "localhost/hatrack-operator:1"];
+        let manifest = json!([{"Config": format!("{built}.json"), "RepoTags": tags}]);
         fs::write(folder.join("manifest.json"), manifest.to_string()).unwrap();
         let status = json!({"status": {"id": format!("sha256:{imported}")}});
         fs::write(folder.join("imported.json"), status.to_string()).unwrap();
@@ -81,6 +82,8 @@ async fn controller_follows_the_image_and_a_foreign_one_stays() {
     let pod = &first["spec"]["template"]["spec"];
     assert_eq!(pod["nodeSelector"], json!({"node-role.kubernetes.io/control-plane": "true"}));
     assert_eq!(pod["containers"][0]["imagePullPolicy"], "Never");
+    assert_eq!(pod["containers"][0]["image"], "localhost/hatrack-operator:1", "a host that is behind lacks the tag 2");
+    assert_eq!(pod["containers"][0]["env"][0]["value"], "localhost/hatrack:1");
     server.kubectl.run(&["get", "clusterrolebinding", "hatrack:workloads"]).await.well();
     assert_eq!(server.switch_well("one", "a").await["spec"], first["spec"], "a reboot restarts nothing");
 

@@ -17,7 +17,7 @@ spec:
     cooldownSeconds: 0
   run:
     images:
-      - localhost/hatrack:0.1.0
+      - localhost/hatrack:0.2.0
     sizes:
       - {name: small, cpu: 100m, memory: 128Mi}
 ---
@@ -101,7 +101,7 @@ spec:
               type: RuntimeDefault
           containers:
             - name: hatrack
-              image: localhost/hatrack:0.1.0
+              image: localhost/hatrack:0.2.0
               imagePullPolicy: Never
               # --timeout limits the wait for the hat; the term limits the work.
               args:

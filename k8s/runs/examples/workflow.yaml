@@ -96,7 +96,7 @@ spec:
         backoff:
           duration: 3m
       container:
-        image: localhost/hatrack:0.1.0
+        image: localhost/hatrack:0.2.0
         imagePullPolicy: Never
         command: [hatrack]
         args:

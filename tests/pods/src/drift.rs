@@ -1,13 +1,14 @@
 //! Fails when the flake's images change, until `lib.rs` and the texts here have followed.
 
 const IMAGE: &str = r#"
-{ dockerTools, lib, program, tools ? [ ], }:
-dockerTools.buildLayeredImage {
+{ dockerTools, jq, lib, program, tools ? [ ], }:
+let image = dockerTools.buildLayeredImage {
   name = "localhost/${program.pname}";
   tag = program.version;
   contents = tools ++ [ dockerTools.caCertificates program ];
   config = { Entrypoint = [ (lib.getExe program) ]; Env = [ "PATH=/bin" ]; User = "65532:65532"; };
-}"#;
+}; in
+image.overrideAttrs { nativeBuildInputs = [ jq ]; buildCommand = "${image.stream} | bash ${./image-alias.sh} >$out"; }"#;
 
 const CALLS: [&str; 2] = [
     "hatrack-operator-image = final.callPackage ./image.nix { program = final.hatrack-operator; };",

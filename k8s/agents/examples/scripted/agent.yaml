@@ -66,7 +66,7 @@ spec:
             name: scout
       containers:
         - name: agent
-          image: localhost/hatrack:0.1.0
+          image: localhost/hatrack:0.2.0
           imagePullPolicy: Never
           command: [sh, /scripts/scout.sh, /memory]
           volumeMounts:

@@ -54,7 +54,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: applier
-          image: localhost/hatrack:0.1.0
+          image: localhost/hatrack:0.2.0
           imagePullPolicy: Never
           args: [proposal, apply, --watch]
           securityContext:

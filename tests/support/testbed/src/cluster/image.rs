@@ -22,6 +22,7 @@ pub struct Image {
     name: String,
     config: Value,
     entries: BTreeMap<PathBuf, Entry>,
+    filter: Option<PathBuf>,
 }
 
 #[derive(Debug, Clone)]
@@ -33,7 +34,7 @@ enum Entry {
 impl Image {
     /// An empty image. `config` is that of the OCI specification, such as `{"Entrypoint": ["/bin/sh"], "User": "1000"}`.
     pub fn new(name: &str, config: Value) -> Self {
-        Self { name: name.to_owned(), config, entries: BTreeMap::new() }
+        Self { name: name.to_owned(), config, entries: BTreeMap::new(), filter: None }
     }
 
     /// An image with BusyBox in `/bin`, whose default command waits for SIGTERM or SIGINT.
@@ -65,6 +66,12 @@ impl Image {
         Ok(libraries.fold(self.copy(path, source), |image, library| image.copy(library, library)))
     }
 
+    /// Passes the archive through a script that prints another one, compressed with gzip.
+    #[must_use]
+    pub fn filter(self, script: impl Into<PathBuf>) -> Self {
+        Self { filter: Some(script.into()), ..self }
+    }
+
     fn add(mut self, path: &Path, entry: Entry) -> Self {
         self.entries.insert(Path::new(".").join(path.strip_prefix("/").unwrap_or(path)), entry);
         self
@@ -88,7 +95,13 @@ impl Image {
             append(&mut archive, "manifest.json", manifest.to_string().as_bytes())?;
             archive.finish()
         };
-        written().map_err(Error::file("write", path))
+        written().map_err(Error::file("write", path))?;
+
+        if let Some(script) = &self.filter {
+            let line = r#""$0" <"$1" >"$1.gz" && gunzip --force "$1.gz""#;
+            output(Command::new("sh").args(["-c", line]).arg(script).arg(path))?;
+        }
+        Ok(())
     }
 
     /// The entries as a tar archive. containerd creates the folders that an entry needs.
