@@ -1,24 +1,32 @@
 # The commands that everybody shares.
 
-SUITES = lint unit sources packaged servers scripts released pods builds restore machines aarch64 nix boot ignored
-.PHONY: try check test test-all $(SUITES) crates bench pictures reference package setup rust
+SUITES := $(shell MAKEFLAGS= $(MAKE) --no-print-directory --file tests/runner/suites.mk suites parts | tr ' ' '\n' | sort -u)
+.PHONY: try check test test-all $(SUITES) affected crates bench pictures reference package setup rust
 .DEFAULT_GOAL := try
-# Only the command line sets it: other builds leave it in the environment.
+# Only the command line sets them: other builds leave such names in the environment.
 ARCH =
+SINCE =
+LIST =
+# For the shell. It is absolute, because tests and benchmarks start programs in other folders.
+TARGET_FOLDER = $$(tests/target-folder)
 # Cargo, and what the tests compile, count the cores themselves.
 unexport MAKEFLAGS MFLAGS
 
 # Discovers this machine, registers it in a folder and shows the result: no cluster needed.
 try: rust
 	cargo --config .cargo/try.toml run --package hatrack -- try
-	@command -v hatrack >/dev/null || echo "\`hatrack\` is $${CARGO_TARGET_DIR:-target}/debug/hatrack here; \`cargo install --locked --path cli\` puts it on your PATH"
+	@command -v hatrack >/dev/null || echo "\`hatrack\` is $(TARGET_FOLDER)/debug/hatrack here; \`cargo install --locked --path cli\` puts it on your PATH"
 
 # check       lints, and the tests that need neither root nor a server; it installs nothing
 # test        that, and the tests against a real control plane and real servers; it sets itself up on Debian
 # test-all    that, and the slow suites
-# CONTRIBUTING.md describes the suites, each of which also runs alone.
+# CONTRIBUTING.md describes the suites and their parts, each of which also runs alone.
 check test test-all $(SUITES): rust
 	@tests/runner/run $@
+
+# The slow parts that the changes since SINCE (origin/main) can reach. LIST=1 only names them.
+affected: rust
+	@parts=$$(tests/runner/affected '$(SINCE)') && if [ -n "$$parts" ] && [ -z '$(LIST)' ]; then tests/runner/run $$parts; fi
 
 crates: rust
 	@tests/runner/run unit servers
@@ -29,10 +37,11 @@ bench: rust setup
 	@tests/setup bench
 	cargo build --profile packaged $(addprefix --package hatrack-,operator dra fleet keeper lend bench) --package hatrack
 	cargo build --profile packaged --package hatrack-agent
-	ulimit -n "$$(ulimit -Hn)" && built="$${CARGO_TARGET_DIR:-target}/packaged" && \
-	HATRACK_AGENT="$$built/hatrack-agent" HATRACK_OPERATOR="$$built/hatrack-operator" HATRACK_FLEET="$$built/hatrack-fleet" HATRACK_LEND="$$built/hatrack-lend" \
-	HATRACK_KEEPER="$$built/hatrack-keeper" HATRACK_DRA="$$built/hatrack-dra" HATRACK_CLI="$$built/hatrack" "$$built/hatrack-bench" $(TOPICS)
-	$(if $(TOPICS),,HATRACK_FLEET="$$(realpath "$${CARGO_TARGET_DIR:-target}")/packaged/hatrack-fleet" tests/nix/run scale)
+	ulimit -n "$$(ulimit -Hn)"; built="$(TARGET_FOLDER)/packaged"; status=0; \
+	export HATRACK_AGENT="$$built/hatrack-agent" HATRACK_OPERATOR="$$built/hatrack-operator" HATRACK_FLEET="$$built/hatrack-fleet" \
+	HATRACK_LEND="$$built/hatrack-lend" HATRACK_KEEPER="$$built/hatrack-keeper" HATRACK_DRA="$$built/hatrack-dra" HATRACK_CLI="$$built/hatrack"; \
+	"$$built/hatrack-bench" $(TOPICS) || status=1; \
+	$(if $(TOPICS),,PATH="$$built:$$PATH" tests/nix/run scale || status=1;) exit $$status
 
 # The pictures of docs/pictures.md.
 pictures: rust
@@ -49,7 +58,7 @@ package: rust
 	@[ -z "$(filter-out arm64,$(FOREIGN))" ] || { echo "ARCH=$(ARCH) cannot be cross-built: use ARCH=arm64, or omit it" >&2; exit 1; }
 	@[ -z "$(FOREIGN)" ] || packages/aarch64/emulate --version >/dev/null
 	$(if $(FOREIGN),packages/aarch64/)cargo build --locked --profile packaged --package hatrack --package hatrack-agent
-	packages/debian/build "$${CARGO_TARGET_DIR:-target}/$(if $(FOREIGN),aarch64-unknown-linux-gnu/)packaged" "$${CARGO_TARGET_DIR:-target}"
+	packages/debian/build "$(TARGET_FOLDER)/$(if $(FOREIGN),aarch64-unknown-linux-gnu/)packaged" "$(TARGET_FOLDER)"
 
 # What the tests start beside Rust.
 setup:

@@ -31,7 +31,7 @@ jobs:
           sudo git config --global --add safe.directory "$PWD"
           # shellcheck disable=SC2016 # the PATH of the shell is meant
           nix shell --inputs-from . .#hatrack nixpkgs#{age,jq,nixfmt,nixos-anywhere,nodejs,openssh,openssl,rsync,shellcheck,sops} \
-            --command bash -c 'sudo env "PATH=$PATH" NO_SKIP=1 tests/nix/run scripts hosts home outputs rebuilds repositories examples'
+            --command bash -c 'sudo env "PATH=$PATH" NO_SKIP=1 tests/nix/run scripts hosts stand-ins home outputs rebuilds repositories examples inputs'
 
   list:
     runs-on: ubuntu-24.04

@@ -17,7 +17,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        suite: [test, released, pods, builds, restore, machines, aarch64, ignored]
+        suite: [test, released, pods, builds, restore, machines, aarch64, ignored, debian]
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     container:

@@ -2,10 +2,12 @@
 
 CHECK = lint unit sources
 TEST = $(CHECK) packaged servers scripts
-SLOW = released pods builds restore machines aarch64 nix boot ignored
+SLOW = released pods builds restore machines aarch64 nix boot ignored debian
+PARTS := $(shell sed '/^[a-z]/!d; s/ .*//' tests/runner/parts)
+parts_of = $(filter $(addsuffix -%,$1),$(PARTS))
 SETUPS = setup-released setup-machines setup-aarch64 setup-nix setup-boot
 
-.PHONY: check test test-all $(TEST) $(SLOW) suites compile setup $(SETUPS)
+.PHONY: check test test-all $(TEST) $(SLOW) $(PARTS) suites parts compile setup setup-pods setup-builds $(SETUPS)
 # Cargo, and what the tests compile, count the cores themselves.
 unexport MAKEFLAGS MFLAGS
 # With huge pages, rustc is a little faster. The servers of the control plane collect their garbage less often.
@@ -19,13 +21,13 @@ AGAIN = @$(MAKE) --no-print-directory --keep-going --file tests/runner/suites.mk
 CARGO_TEST = cargo test --workspace --no-fail-fast
 
 # The test targets that start no server. All others are the suite `servers`, except those with `test = false`.
-UNIT = decisions discovery gatekeeper golden machines manifests notify nvidia ops reference rules simulation
+UNIT = bench decisions discovery gatekeeper golden machines manifests notify nvidia ops reference rules simulation
 SERVERS = $(filter-out $(UNIT),$(shell cargo metadata --no-deps --format-version 1 | \
 	jq --raw-output '.packages[].targets[] | select(.test and .kind == ["test"]) | .name'))
 
 # Kubernetes is downloaded where that is possible; `make test KUBEBUILDER_ASSETS=` builds the version of tests/support/control-plane instead.
 ifeq ($(origin KUBEBUILDER_ASSETS),undefined)
-servers pods builds restore machines aarch64 boot ignored: export KUBEBUILDER_ASSETS = $(shell tests/support/control-plane/download)
+servers restore $(call parts_of,pods builds machines aarch64 boot ignored): export KUBEBUILDER_ASSETS = $(shell tests/support/control-plane/download)
 endif
 
 check: $(CHECK)
@@ -52,7 +54,9 @@ sources:
 	$(STEP) tests/import-cycles
 	$(STEP) tests/fixtures/record --check tests/fixtures/*.tree
 	$(STEP) tests/nix/digest check
+	$(STEP) tests/version
 	$(STEP) tests/runner/test
+	$(STEP) tests/runner/test-parts
 
 packaged: setup
 	$(STEP) tests/packaged
@@ -72,36 +76,63 @@ scripts: setup
 released: setup-released
 	$(STEP) tests/released/compile
 
-pods: setup
-	@tests/pods/setup >/dev/null
-	$(STEP) $(CARGO_TEST) --test pods --test runs
-
-builds: setup
-	@tests/pods/setup >/dev/null
-	@tests/pods/setup-builds >/dev/null
-	$(STEP) $(CARGO_TEST) --test builds
-
 restore: setup
 	$(STEP) tests/nix/restore
 
-machines: setup setup-machines
-	$(STEP) $(CARGO_TEST) --test machine
+debian: setup
+	$(STEP) tests/debian/run
 
-aarch64: setup setup-aarch64
+# The other slow suites consist of parts. Where parts select tests by name, one has all that are left, so that no new test is forgotten.
+$(foreach suite,$(SLOW),$(eval $(suite): $(call parts_of,$(suite))))
+
+pods-operator: setup-pods
+	$(STEP) $(CARGO_TEST) --test pods
+
+pods-runs: setup-pods
+	$(STEP) $(CARGO_TEST) --test runs
+
+builds-usage: setup-builds
+	$(STEP) $(CARGO_TEST) --test builds -- usage::
+
+builds-faults: setup-builds
+	$(STEP) $(CARGO_TEST) --test builds -- --skip usage::
+
+machines-disks = disks:: mirror:: preflight:: replacement:: tpm::
+machines-fleet = netboot:: repair:: trial::
+machines-lending = lending:: lent:: peers:: tunnel::
+machines-agent = $(addprefix --skip ,$(machines-disks) $(machines-fleet) $(machines-lending))
+$(call parts_of,machines): setup setup-machines
+	$(STEP) $(CARGO_TEST) --test machine -- $($@)
+
+aarch64-discovery: setup setup-aarch64
 	$(STEP) tests/aarch64/run discovery
+
+aarch64-programs: setup setup-aarch64
 	$(STEP) tests/aarch64/run package
 	$(STEP) tests/aarch64/run registration
+
+aarch64-macos: setup
 	$(STEP) tests/aarch64/macos
 
-nix: setup-nix
-	$(STEP) tests/nix/run hosts home outputs rebuilds tests repositories examples inputs
+nix-hosts = hosts stand-ins home
+nix-outputs = outputs rebuilds
+nix-tests = tests
+nix-repositories = repositories inputs
+nix-examples = examples
+$(call parts_of,nix): setup-nix
+	$(STEP) tests/nix/run $($@)
 
-boot: setup setup-boot
-	$(STEP) tests/nix/boot/run
+$(call parts_of,boot): boot-%: setup setup-boot
+	$(STEP) tests/nix/boot/run $*
 
 # An ignored test whose name begins with `subprocess_` is started by another test. `--tests` leaves out a target with `test = false`.
-ignored: setup setup-machines
-	$(STEP) $(CARGO_TEST) --tests -- --ignored --skip subprocess_
+ignored-kills: setup
+	$(STEP) $(CARGO_TEST) --tests -- --ignored --skip subprocess_ --skip radicle::
+
+ignored-radicle: setup
+	$(STEP) $(CARGO_TEST) --test keeper -- --ignored radicle::
+
+ignored-trial: setup setup-machines
 	$(STEP) $(CARGO_TEST) --test machine -- --ignored
 
 compile: setup
@@ -110,8 +141,17 @@ compile: setup
 setup:
 	@tests/setup
 
+setup-pods: setup
+	@tests/pods/setup >/dev/null
+
+setup-builds: setup-pods
+	@tests/pods/setup-builds >/dev/null
+
 $(SETUPS): setup-%:
 	@tests/setup $*
 
 suites:
 	@echo $(TEST) $(SLOW)
+
+parts:
+	@echo $(PARTS)
