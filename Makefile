@@ -1,12 +1,10 @@
 # The commands that everybody shares.
 
 SUITES := $(shell MAKEFLAGS= $(MAKE) --no-print-directory --file tests/runner/suites.mk suites parts | tr ' ' '\n' | sort -u)
-.PHONY: try check test test-all $(SUITES) affected crates bench pictures reference package setup rust
+.PHONY: try check test test-all $(SUITES) affected list-affected crates bench pictures reference package setup rust
 .DEFAULT_GOAL := try
-# Only the command line sets them: other builds leave such names in the environment.
+# Only the command line sets it: other builds leave it in the environment.
 ARCH =
-SINCE =
-LIST =
 # For the shell. It is absolute, because tests and benchmarks start programs in other folders.
 TARGET_FOLDER = $$(tests/target-folder)
 # Cargo, and what the tests compile, count the cores themselves.
@@ -24,9 +22,12 @@ try: rust
 check test test-all $(SUITES): rust
 	@tests/runner/run $@
 
-# The slow parts that the changes since SINCE (origin/main) can reach. LIST=1 only names them.
+# Runs the slow parts that the changes since SINCE (origin/main) can reach.
 affected: rust
-	@parts=$$(tests/runner/affected '$(SINCE)') && if [ -n "$$parts" ] && [ -z '$(LIST)' ]; then tests/runner/run $$parts; fi
+	@parts=$$(tests/runner/affected '$(SINCE)') && if [ -n "$$parts" ]; then tests/runner/run $$parts; fi
+
+list-affected:
+	@tests/runner/affected '$(SINCE)' >/dev/null
 
 crates: rust
 	@tests/runner/run unit servers

@@ -55,6 +55,7 @@ sources:
 	$(STEP) tests/fixtures/record --check tests/fixtures/*.tree
 	$(STEP) tests/nix/digest check
 	$(STEP) tests/version
+	$(STEP) tests/version-test
 	$(STEP) tests/runner/test
 	$(STEP) tests/runner/test-parts
 
@@ -117,8 +118,8 @@ aarch64-macos: setup
 nix-hosts = hosts stand-ins home
 nix-outputs = outputs rebuilds
 nix-tests = tests
-nix-repositories = repositories inputs
-nix-examples = examples
+nix-repositories = repositories
+nix-manual = examples inputs evaluation-features
 $(call parts_of,nix): setup-nix
 	$(STEP) tests/nix/run $($@)
 

@@ -34,7 +34,7 @@ const GO_HINT: &str = "the tests build kube-apiserver, kube-controller-manager a
                        https://go.dev/dl (1.21 or later fetches the version it needs by itself), or set \
                        KUBEBUILDER_ASSETS to a folder with kube-apiserver, kube-controller-manager, kubectl and etcd";
 
-const ETCD_HINT: &str = "put etcd on the PATH (Debian: `apt-get install etcd-server`, Nix: `nix shell nixpkgs#etcd`), or \
+const ETCD_HINT: &str = "put etcd on the PATH (Debian: `tests/setup`, Nix: `nix shell nixpkgs#etcd`), or \
                          set KUBEBUILDER_ASSETS to a folder that has it";
 
 /// Without it the servers would outlive the tests (`keeper.sh`).

@@ -60,7 +60,7 @@ fn etcd_is_taken_from_the_path() {
 fn what_is_missing_is_named_with_a_way_to_get_it() {
     let nothing = folder(&[], 0o755);
     let cases = [
-        ("no etcd", folder(&PROGRAMS[1..], 0o755), "etcd is missing: put etcd on the PATH (Debian: `apt-get install"),
+        ("no etcd", folder(&PROGRAMS[1..], 0o755), "etcd is missing: put etcd on the PATH (Debian: `tests/setup`"),
         ("etcd that cannot be run", folder(&PROGRAMS, 0o644), "etcd is missing: put etcd on the PATH"),
         ("no Go for the servers", folder(&PROGRAMS[..1], 0o755), "go is missing: the tests build kube-apiserver"),
         ("no flock", folder(&PROGRAMS, 0o755), "flock is missing: it is part of util-linux"),
