@@ -11,11 +11,12 @@ let
   inherit (cfg) lending;
   toml = pkgs.formats.toml { };
 
+  packages = pkgs.extend (import ../../packages);
   packageOption =
     name:
     mkOption {
       type = types.package;
-      default = (import ../../packages pkgs pkgs).${name};
+      default = packages.${name};
       defaultText = lib.literalMD "built with your nixpkgs, which must be 26.05 or newer";
       description = "The package of `${name}`.";
     };
