@@ -60,5 +60,6 @@ build() {
   local built
   built=$(nix build --no-link --print-out-paths "$attribute.diskoScript" "$attribute.toplevel") ||
     fail "$name does not build" "correct the error above; $outcome"
-  { read -r disko_script && read -r toplevel; } <<<"$built"
+  { read -r disko_script && read -r toplevel; } <<<"$built" ||
+    fail "Nix has not printed the two paths that it has built for $name" "check that \`nix build --print-out-paths\` works; $outcome"
 }

@@ -52,7 +52,7 @@ impl Target {
         fs::write(target.at("known"), format!("[127.0.0.1]:{port} {host_key}")).unwrap();
         fs::create_dir(target.at("bin")).unwrap();
         let nix = format!(
-            "case \"$*\" in *eval*) cat '{}' ;; *) echo /nix/store/built ;; esac",
+            "case \"$*\" in *eval*) cat '{}' ;; *) echo /nix/store/disko; echo /nix/store/system ;; esac",
             target.at("facts").display()
         );
         target.stand_in("nix", &nix);
