@@ -82,6 +82,10 @@ host_nix() {
   [ -z "$driver" ] || echo "    agent.expects.gpus = $gpus;"
   [[ $class != phone-orchestrator || $phones = 0 ]] || echo "    agent.expects.phones = $phones;"
   echo '  };'
+  if [ ${#chosen[@]} != 1 ]; then
+    echo '  # ZFS recognizes the pools of this machine by it. Do not change it after the installation.'
+    echo "  networking.hostId = \"$(od --address-radix n --format x4 --read-bytes 4 /dev/urandom | tr --delete ' ')\";"
+  fi
   echo '  # The hardware report selects the drivers.'
   echo '  hardware.facter.reportPath = lib.mkIf (builtins.pathExists ./facter.json) ./facter.json;'
   echo '  # The release that the host was installed with. It stays when you move to the next one.'
