@@ -80,6 +80,10 @@ impl Run<'_> {
         if self.note(annotation::CAUSE).is_none() {
             let Some(cause) = lost.clone().or_else(|| self.own_end()) else { return Box::pin(self.go_on()).await };
             self.record_peak().await?;
+            // A short command can end before its pod was seen. To the wearer, a cause without a pod means that it has never started.
+            if lost.is_none() {
+                self.give_access_at_end().await?;
+            }
             let ended = json!({annotation::CAUSE: short(&cause), ENDED_AT: self.now});
             self.annotate(ended).await?;
             tracing::info!(namespace = self.origin.namespace, name = self.origin.name, cause, "a run has ended");
@@ -91,13 +95,7 @@ impl Run<'_> {
         if !is_fetched {
             self.stop().await?;
         }
-        match self.give_access().await {
-            // It must not keep the hat on.
-            Err(error) if error.is_permanent() => {
-                tracing::warn!(job = self.job.name_any(), %error, "the wearer cannot read an ended run");
-            }
-            given => given?,
-        }
+        self.give_access_at_end().await?;
         if is_fetched {
             return Ok(self.until(after(FETCH).min(self.origin.expires_at)));
         }
@@ -235,6 +233,17 @@ impl Run<'_> {
         match pod {
             Some(pod) => self.annotate(json!({annotation::POD: pod})).await,
             None => Ok(()),
+        }
+    }
+
+    async fn give_access_at_end(&mut self) -> Result<(), ApiError> {
+        match Box::pin(self.give_access()).await {
+            // It must not keep the hat on.
+            Err(error) if error.is_permanent() => {
+                tracing::warn!(job = self.job.name_any(), %error, "the wearer cannot read an ended run");
+                Ok(())
+            }
+            given => given,
         }
     }
 

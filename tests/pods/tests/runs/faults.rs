@@ -3,6 +3,7 @@
 use std::fs;
 use std::time::Duration;
 
+use hatrack_api::run::annotation::{CAUSE, POD};
 use hatrack_pods::trials::Shared;
 use hatrack_testbed::{FaultProxy, Matcher, Response, Server, soon};
 use http::{Method, StatusCode};
@@ -145,6 +146,32 @@ pub async fn controller_can_be_killed_after_each_write(lab: &mut Lab) {
     assert!(lives >= 9, "{lives} writes");
     assert_eq!(lab.admin(&format!("kubectl get pods {objects} -o name")).lines().count(), 1);
     assert_eq!(lab.expect("ada", "hatrack logs once 2>/dev/null", 0, &[]), "up");
+}
+
+/// Otherwise `hatrack run` could report a failure, without output, for a short command that has succeeded.
+pub async fn slow_controller_names_the_pod_before_the_end(lab: &mut Lab) {
+    let run = lab.up("ada", "plain -- sh -c 'echo up; until [ -e /dev/shm/done ]; do sleep 1; done'").await;
+    let objects = lab.objects(&run.name).await;
+    let uid = objects.rsplit('=').next().unwrap();
+
+    // The Job becomes one whose pod the controller has not seen.
+    run.program.signal(Signal::SIGSTOP);
+    lab.controller = None;
+    let forget = format!("kubectl annotate jobs {objects} {POD}- -o 'jsonpath={{.metadata.resourceVersion}}'");
+    let version = lab.admin(&forget);
+    lab.finish(&run).await;
+    let phase = format!("kubectl get pods {objects} -o 'jsonpath={{..phase}}'");
+    lab.until("admin", &phase, |phase| phase == "Succeeded").await;
+
+    lab.start_controller();
+    let query = format!("watch=1&timeoutSeconds=1&resourceVersion={version}&fieldSelector=metadata.name=run-{uid}");
+    let watch = format!("kubectl get --raw '/apis/batch/v1/namespaces/society-runs/jobs?{query}'");
+    let changes = lab.until("admin", &watch, |changes| changes.contains(CAUSE)).await;
+    let end = changes.lines().find(|change| change.contains(CAUSE)).unwrap();
+    assert!(end.contains(&format!("\"{POD}\":")), "the end was written before the pod");
+
+    run.program.signal(Signal::SIGCONT);
+    assert_eq!(run.ends(&[0], "ended with 0").await, "up\n");
 }
 
 pub async fn deleted_job_does_not_start_again(lab: &mut Lab) {

@@ -40,6 +40,7 @@ fn main() -> ExitCode {
         faults::results_are_fetched_again_while_the_pod_is_there,
         faults::refused_role_does_not_keep_the_hat_on,
         faults::controller_can_be_killed_after_each_write,
+        faults::slow_controller_names_the_pod_before_the_end,
         faults::deleted_job_does_not_start_again,
         faults::cut_off_machine_stops_the_run_and_it_starts_nowhere_else,
         faults::runs_end_without_the_api_server,
