@@ -10,7 +10,7 @@ use crate::source::in_repository;
 /// Scripts of `packages/`, in the order in which a cluster needs them.
 const SCRIPTS: [&str; 7] = ["new", "add", "init", "install", "backup", "restore", "sandbox"];
 
-const NO_APPS: [&str; 2] = ["look", "operator-access"];
+const NO_APPS: [&str; 3] = ["image-alias", "look", "operator-access"];
 
 const INTRODUCTION: &str = "`nix run .#NAME` starts these scripts. The apps `check`, `update`, `netboot` and `power` are the commands of \
                             [hatrack-fleet](hatrack-fleet.md).";
