@@ -56,6 +56,7 @@
           hatrack-add
           hatrack-agent
           hatrack-backup
+          hatrack-close-streams
           hatrack-dra
           hatrack-fleet
           hatrack-image
@@ -99,6 +100,7 @@
             add = "Describe a machine, install it and join it to the cluster";
             backup = "Save the state of the cluster, encrypted for its owners";
             check = "Evaluate the hosts of the flake, one by one";
+            close-streams = "Close the open watches and sessions of all users";
             init = "Create the keys and secrets of a cluster";
             install = "Install a host of the flake over ssh";
             netboot = "Install machines that start from the network";

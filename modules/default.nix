@@ -21,6 +21,7 @@ let
     hailo = ./hardware/hailo.nix;
     installation = ./host/installation.nix;
     k3s = ./kubernetes/k3s.nix;
+    k3s-renewal = ./kubernetes/renewal.nix;
     keeper = ./repair/keeper.nix;
     ledger = ./repair/ledger.nix;
     lending = ./computers/lending.nix;

@@ -1,4 +1,4 @@
-# `nix run .#backup` or `.#restore`, with the programs that it calls.
+# `nix run .#backup`, `.#restore` or `.#close-streams`, with the programs that it calls.
 {
   age,
   bash,

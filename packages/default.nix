@@ -66,6 +66,11 @@ final: _prev: {
     description = "Brings the servers of a cluster back to a snapshot of etcd";
   };
 
+  hatrack-close-streams = final.callPackage ./datastore.nix {
+    command = "close-streams";
+    description = "Closes the open streams of a cluster, by restarting k3s";
+  };
+
   hatrack-add = final.callPackage ./add.nix { };
   hatrack-init = final.callPackage ./init.nix { };
   hatrack-install = final.callPackage ./install.nix { };

@@ -9,7 +9,6 @@ mod manifest;
 pub mod missing_binding;
 pub mod node_change;
 pub mod request;
-mod schema;
 pub mod snapshot;
 pub mod token;
 pub mod watch;
@@ -25,7 +24,7 @@ use self::folder::schedule::Pass;
 use self::kind::{Kind, Namespaced};
 use self::kubernetes::Kubernetes;
 use self::request::HatRequest;
-use self::snapshot::Snapshot;
+use self::snapshot::{Records, Snapshot};
 use self::watch::{FolderWatch, KubernetesWatch, Watch};
 use crate::args::ClusterOptions;
 use crate::hints::{cluster_option, create_first_hats};
@@ -82,16 +81,16 @@ impl Cluster {
     }
 
     /// All objects that the scheduler needs.
-    pub async fn snapshot(&self) -> anyhow::Result<Snapshot> {
+    pub async fn snapshot(&self, wanted: Records<'_>) -> anyhow::Result<Snapshot> {
         match self {
             Self::Folder(folder) => Ok(folder.snapshot()?),
-            Self::Kubernetes(kubernetes) => Ok(kubernetes.snapshot().await?),
+            Self::Kubernetes(kubernetes) => Ok(kubernetes.snapshot(wanted).await?),
         }
     }
 
     /// The same with Agents and Umwelts, as far as the cluster has them and the user may list them.
     pub async fn snapshot_with_umwelts(&self) -> anyhow::Result<Snapshot> {
-        let mut snapshot = self.snapshot().await?;
+        let mut snapshot = self.snapshot(Records::ForDecisions).await?;
         if let Self::Kubernetes(kubernetes) = self
             && kubernetes.serves::<Agent>().await?
         {
@@ -260,12 +259,12 @@ impl Cluster {
         }
     }
 
-    /// Watches the records of transitions.
+    /// Watches the records of transitions. In Kubernetes, it begins with only the newest ones.
     pub fn watch_records(&self) -> anyhow::Result<Watch<HatSwap>> {
         match self {
             Self::Folder(_) => self.watch(),
             Self::Kubernetes(kubernetes) => {
-                Ok(Watch::Kubernetes(KubernetesWatch::open(kubernetes.watch_records_api(), None)))
+                Ok(Watch::Kubernetes(KubernetesWatch::of_records(kubernetes.watch_records_api())))
             }
         }
     }

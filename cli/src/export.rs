@@ -1,115 +1,39 @@
-//! The hats of a cluster without its wearers and machines, as `hatrack export` writes them and `hatrack diff` compares them.
+//! The hats of a cluster, as `hatrack export` writes them and `hatrack diff` compares them.
 
-mod json_ld;
-
-use std::collections::{BTreeMap, BTreeSet};
-
-use hatrack_api::hat::HatThrottles;
-use hatrack_api::{Hat, HatPolicySpec, HatSpec};
-use hatrack_hats::throttles::Limits;
-use hatrack_service::untrusted::clean_to;
-use serde_json::{Value, json};
+use hatrack_api::Hat;
+use hatrack_compare::Export;
+use serde_json::json;
 
 use crate::cluster::Cluster;
 use crate::cluster::kind::Kind;
 use crate::{errors, starter};
 
-/// Longest reason why a hat cannot be read.
-const MAX_REASON: usize = 300;
-
-#[derive(Debug)]
-pub struct Export {
-    pub hats: BTreeMap<String, ExportedHat>,
-}
-
-#[derive(Debug)]
-pub struct ExportedHat {
-    /// With the throttles that the policy adds, or why it cannot be read.
-    pub spec: Result<HatSpec, String>,
-    /// The hats that it names in `conflictsWith`, and those that name it.
-    pub conflicts: BTreeSet<String>,
-    lifetime_wearers: Option<i64>,
-    reputation: Option<i64>,
-}
-
-impl Export {
-    pub async fn of_cluster(cluster: &Cluster) -> anyhow::Result<Self> {
-        let (policy, stored) = match cluster {
-            Cluster::Folder(folder) => {
-                let stored = |(name, hat): (String, Result<Hat, _>)| {
-                    (name, hat.map(|hat| json!(hat)).map_err(|error| format!("{:#}", anyhow::Error::new(error))))
-                };
-                let stored: Vec<_> = folder.list_each()?.into_iter().map(stored).collect();
-                (cluster.policy().await?.spec, stored)
-            }
-            Cluster::Kubernetes(kubernetes) => {
-                let stored = kubernetes.stored_hats().await?.into_iter().map(|(name, hat)| (name, Ok(hat)));
-                // A limit that cannot be read must not pass for its default.
-                let spec = kubernetes.stored_policy().await?.data["spec"].take();
-                let policy = serde_json::from_value(json!({"throttles": spec["throttles"]})).map_err(|error| {
-                    errors::CommandError::failed("the throttles of HatPolicy default cannot be read")
-                        .with_hint("run `kubectl edit hatpolicy default`")
-                        .caused_by(error)
-                })?;
-                (policy, stored.collect())
-            }
-        };
-        Ok(Self::of(stored, &policy))
-    }
-
-    /// The hats with which a cluster of this version begins.
-    pub fn of_first_hats() -> anyhow::Result<Self> {
-        let stored = |hat: Hat| (hat.key(), Ok(json!(hat)));
-        Ok(Self::of(starter::first_hats()?.into_iter().map(stored), &starter::policy()?.spec))
-    }
-
-    /// Of hats by name, as JSON with `spec` and `status`: the Rust type would drop the fields of a later version.
-    pub fn of(stored: impl IntoIterator<Item = (String, Result<Value, String>)>, policy: &HatPolicySpec) -> Self {
-        let mut hats = BTreeMap::new();
-        for (name, stored) in stored {
-            let spec = stored.as_ref().map_err(Clone::clone).and_then(|hat| parse(&hat["spec"]));
-            let stored = stored.unwrap_or_default();
-            let conflicts = stored["spec"]["throttles"]["conflictsWith"].as_array().into_iter().flatten();
-            let hat = ExportedHat {
-                spec: spec.map(|spec| completed(spec, policy)).map_err(|why| clean_to(&why, MAX_REASON)),
-                conflicts: conflicts.filter_map(Value::as_str).map(str::to_owned).collect(),
-                lifetime_wearers: stored["status"]["lifetimeWearers"].as_i64(),
-                reputation: stored["status"]["reputation"].as_i64(),
+pub async fn of_cluster(cluster: &Cluster) -> anyhow::Result<Export> {
+    let (policy, stored) = match cluster {
+        Cluster::Folder(folder) => {
+            let stored = |(name, hat): (String, Result<Hat, _>)| {
+                (name, hat.map(|hat| json!(hat)).map_err(|error| format!("{:#}", anyhow::Error::new(error))))
             };
-            hats.insert(name, hat);
+            let stored: Vec<_> = folder.list_each()?.into_iter().map(stored).collect();
+            (cluster.policy().await?.spec, stored)
         }
-        let named = hats.iter().flat_map(|(name, hat)| hat.conflicts.iter().map(|other| (name.clone(), other.clone())));
-        for (name, other) in named.collect::<Vec<_>>() {
-            hats.entry(other).and_modify(|other| _ = other.conflicts.insert(name));
+        Cluster::Kubernetes(kubernetes) => {
+            let stored = kubernetes.stored_hats().await?.into_iter().map(|(name, hat)| (name, Ok(hat)));
+            // A limit that cannot be read must not pass for its default.
+            let spec = kubernetes.stored_policy().await?.data["spec"].take();
+            let policy = serde_json::from_value(json!({"throttles": spec["throttles"]})).map_err(|error| {
+                errors::CommandError::failed("the throttles of HatPolicy default cannot be read")
+                    .with_hint("run `kubectl edit hatpolicy default`")
+                    .caused_by(error)
+            })?;
+            (policy, stored.collect())
         }
-        Self { hats }
-    }
-
-    /// The hats that cannot be read, each with the reason.
-    pub fn unreadable(&self) -> impl Iterator<Item = (&String, &String)> {
-        self.hats.iter().filter_map(|(name, hat)| Some((name, hat.spec.as_ref().err()?)))
-    }
-}
-
-fn parse(spec: &Value) -> Result<HatSpec, String> {
-    let schema = Hat::schema().map_err(|error| error.to_string())?;
-    match schema.check(&json!({"spec": spec})).first() {
-        Some(violation) => Err(violation.to_string()),
-        None => serde_json::from_value(spec.clone()).map_err(|error| format!("spec: {error}")),
-    }
-}
-
-/// Equal manifests have different limits under different policies.
-fn completed(spec: HatSpec, policy: &HatPolicySpec) -> HatSpec {
-    let hat = Hat::new("", spec);
-    let limits = Limits::of(Some(&hat), Some(policy));
-    let throttles = HatThrottles {
-        cooldown_seconds: Some(limits.cooldown),
-        sticky_attribution_seconds: Some(limits.sticky_attribution),
-        warmup_seconds: Some(limits.warmup),
-        quorum_gated: Some(limits.quorum.is_some()),
-        quorum_size: limits.quorum,
-        ..hat.spec.throttles.unwrap_or_default()
     };
-    HatSpec { throttles: Some(throttles), ..hat.spec }
+    Ok(Export::of(stored, &policy))
+}
+
+/// The hats with which a cluster of this version begins.
+pub fn of_first_hats() -> anyhow::Result<Export> {
+    let stored = |hat: Hat| (hat.key(), Ok(json!(hat)));
+    Ok(Export::of(starter::first_hats()?.into_iter().map(stored), &starter::policy()?.spec))
 }

@@ -32,16 +32,20 @@ pub struct Timeline {
 #[serde(rename_all = "camelCase")]
 pub struct Usage {
     schema: &'static str,
-    since: Option<Timestamp>,
+    pub since: Option<Timestamp>,
     until: Timestamp,
     pub sums: Vec<Sum>,
     /// Bindings that were worn for an unknown time, because a record is missing. That time is not counted.
     pub incomplete: usize,
+    /// Whether the sums are all that was used: no record of the period may have been deleted, and no binding lacks one.
+    pub is_complete: bool,
     pub sources: Vec<Source>,
 }
 
 pub async fn timeline(cluster: &Cluster, filter: &HistoryFilter, last: Option<usize>) -> Result<Timeline> {
     filter.check()?;
+    let filter = &filter.resolved(cluster).await?;
+
     let ((records, of_records), (events, of_events), (proposals, of_proposals)) =
         tokio::try_join!(sources::records(cluster), sources::events(cluster), sources::proposals(cluster))?;
     let mut entries = timeline::merge(records, events, &proposals);
@@ -56,11 +60,23 @@ pub async fn timeline(cluster: &Cluster, filter: &HistoryFilter, last: Option<us
 
 pub async fn usage(cluster: &Cluster, filter: &HistoryFilter) -> Result<Usage> {
     filter.check()?;
+    let filter = &filter.resolved(cluster).await?;
+
     // In this order, a binding that ends meanwhile has its last record.
     let now = clock::now();
     let existing = sources::existing_bindings(cluster).await?;
     let (records, source) = sources::all_records(cluster).await?;
     let until = filter.until.map_or(now, |until| until.min(now));
     let (sums, incomplete) = usage::sum(&records, &existing, filter, until);
-    Ok(Usage { schema: "hatrack.usage/v1", since: filter.since, until, sums, incomplete, sources: vec![source] })
+    let is_complete = incomplete == 0 && source.complete_since <= filter.since;
+
+    Ok(Usage {
+        schema: "hatrack.usage/v1",
+        since: filter.since,
+        until,
+        sums,
+        incomplete,
+        is_complete,
+        sources: vec![source],
+    })
 }

@@ -7,12 +7,11 @@
 //! | `clock` | the current time, which tests set |
 //! | `commands` | one file for each command |
 //! | `cluster` | reads and writes a cluster in Kubernetes or in a folder |
-//! | `export`, `compare` | the hats as a file, and how those of two clusters differ |
+//! | `export` | the hats of a cluster, for `export` and `diff` |
 //! | `history` | merges records, Events and proposals, and sums the hours of devices |
 //! | `live` | follows a cluster for `top` and `mcp` |
 //! | `reading` | shows the last known state while the API server is away |
 //! | `ops` | reaches machines that take orders, and signs |
-//! | `peers` | lends hats to other clusters, and borrows theirs |
 //! | `view` | formats data for people |
 //! | `output` | writes to stdout and stderr |
 
@@ -21,7 +20,6 @@ mod args;
 mod clock;
 mod cluster;
 mod commands;
-mod compare;
 mod errors;
 mod exit;
 mod export;
@@ -34,7 +32,6 @@ mod machine;
 mod manifests;
 mod ops;
 mod output;
-mod peers;
 mod people;
 mod reading;
 #[cfg(test)]

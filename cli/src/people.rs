@@ -8,14 +8,13 @@
 
 use std::collections::BTreeSet;
 
-use hatrack_api::{GROUP, access};
+use hatrack_api::person::MANAGED_BY;
+use hatrack_api::{GROUP, access, build, run};
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, PolicyRule, Role, RoleBinding, RoleRef, Subject};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::ResourceExt;
+use ring::digest::{SHA256, digest};
 use serde::Serialize;
-
-/// Label and value on every object that is made for a person.
-pub const MANAGED_BY: (&str, &str) = ("app.kubernetes.io/managed-by", "hatrack-person");
 
 const ROLE_PREFIX: &str = "hatrack:person:";
 const ADMIN_PREFIX: &str = "hatrack:admin:";
@@ -25,14 +24,37 @@ const RBAC: &str = "rbac.authorization.k8s.io";
 /// `why` and `plan` run the scheduler, which needs all of these from all namespaces.
 const READABLE: [&str; 5] = ["clusternodes", "hatbindings", "hatpolicies", "hats", "hatswaps"];
 
+/// Longest name in a certificate.
+pub const MAX_PLAIN_NAME: usize = 64;
+
+/// Whether a user name fits into a certificate and into the name of a role as it is.
+pub fn is_plain_name(user: &str) -> bool {
+    user.len() <= MAX_PLAIN_NAME
+        && user.starts_with(|c: char| c.is_ascii_alphanumeric())
+        && user.chars().all(|c| c.is_ascii_alphanumeric() || "._-@:+".contains(c))
+}
+
+/// 16 hexadecimal digits for a user name, which can have characters that the name of an object cannot.
+pub fn name_hash(user: &str) -> String {
+    let hash = digest(&SHA256, user.as_bytes());
+    let number = hash.as_ref().iter().take(8).fold(0, |number, byte| number << 8 | u64::from(*byte));
+
+    format!("{number:016x}")
+}
+
+/// No plain name begins with `_`.
+fn in_object_name(user: &str) -> String {
+    if is_plain_name(user) { user.to_owned() } else { format!("_{}", name_hash(user)) }
+}
+
 /// Name of all roles and role bindings of a person.
 pub fn role_name(user: &str) -> String {
-    format!("{ROLE_PREFIX}{user}")
+    format!("{ROLE_PREFIX}{}", in_object_name(user))
 }
 
 /// Name of the ClusterRoleBinding that makes a person an administrator.
 fn admin_binding_name(user: &str) -> String {
-    format!("{ADMIN_PREFIX}{user}")
+    format!("{ADMIN_PREFIX}{}", in_object_name(user))
 }
 
 /// The SPIFFE id of a person for whom none is given.
@@ -146,6 +168,8 @@ pub enum Origin {
     Admin,
     /// The operator, for a worn hat.
     Hat,
+    /// The controller of runs or of builds, for the pod and its log.
+    Run,
     Other,
 }
 
@@ -165,10 +189,14 @@ impl Grant {
     pub fn all_of(metadata: &ObjectMeta, role: &RoleRef, subjects: &[Subject]) -> Vec<Self> {
         let name = metadata.name.clone().unwrap_or_default();
         let is_admin = metadata.namespace.is_none() && role.name == ADMIN_ROLE;
+        let run = metadata.labels.as_ref().and_then(|labels| labels.get(run::LABEL));
+        let is_of_a_run = matches!(metadata.namespace.as_deref(), Some(run::NAMESPACE | build::NAMESPACE))
+            && run.is_some_and(|uid| run::name_of(uid) == name);
         let origin = |user: &str| match access::hat_of_role_name(&name) {
             _ if is_admin && name == admin_binding_name(user) && subjects.len() == 1 => Origin::Admin,
             _ if role.name != name => Origin::Other,
             Some(_) => Origin::Hat,
+            None if is_of_a_run => Origin::Run,
             // A binding that has other subjects too is not hatrack's to delete.
             None if name == role_name(user) && subjects.len() == 1 => Origin::Person,
             None => Origin::Other,

@@ -68,6 +68,13 @@ spec:
                 - hat
                 - wearer
                 type: object
+              enrollmentToken:
+                description: Kind of the token with which a machine enrolls.
+                enum:
+                - ServiceAccount
+                - Bootstrap
+                nullable: true
+                type: string
               identities:
                 description: SPIFFE ids of people, by user name.
                 items:
@@ -284,6 +291,13 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              enrollmentTokenByDefault:
+                description: Kind of the token with which a machine enrolls.
+                enum:
+                - ServiceAccount
+                - Bootstrap
+                nullable: true
+                type: string
               lastReconciledAt:
                 description: Time of the operator's last decision.
                 format: date-time
@@ -318,12 +332,113 @@ spec:
                   which means false.
                 nullable: true
                 type: boolean
+              swapIndex:
+                description: >-
+                  For each hat, the HatSwaps that a client needs in order to explain and predict
+                  decisions. Only present if there are thousands of HatSwaps.
+                items:
+                  description: Names of HatSwaps of one hat.
+                  properties:
+                    hat:
+                      description: Name of the hat.
+                      maxLength: 63
+                      type: string
+                    names:
+                      description: Its newest HatSwaps, and those on which a cooldown or a succession depends.
+                      items:
+                        maxLength: 253
+                        type: string
+                      maxItems: 2048
+                      type: array
+                  required:
+                  - hat
+                  - names
+                  type: object
+                maxItems: 256
+                nullable: true
+                type: array
+                x-kubernetes-list-type: atomic
+              swapsCompleteSince:
+                description: >-
+                  HatSwaps from before this time may have been deleted. Absent until the first
+                  one is older than `swapRetentionDays`.
+                format: date-time
+                nullable: true
+                type: string
               swapsLast24h:
                 description: Number of HatSwaps in the last 24 hours.
                 format: int64
                 minimum: 0.0
                 nullable: true
                 type: integer
+              verdicts:
+                description: >-
+                  The verdicts that decide who is on probation, now or later. They are copied
+                  from the bindings, and apply after those are deleted.
+                items:
+                  description: >-
+                    A verdict Probation or Restore, which applies to all bindings of a wearer for a
+                    hat.
+                  properties:
+                    action:
+                      description: Action of the verdict.
+                      enum:
+                      - Revoke
+                      - Probation
+                      - Restore
+                      type: string
+                    at:
+                      description: Time from which the verdict applies.
+                      format: date-time
+                      type: string
+                    bindingRef:
+                      description: The HatBinding on which the verdict was given.
+                      properties:
+                        name:
+                          description: Name of the binding.
+                          maxLength: 253
+                          type: string
+                        namespace:
+                          description: Namespace of the binding.
+                          maxLength: 63
+                          type: string
+                        uid:
+                          description: UID of the binding.
+                          maxLength: 64
+                          type: string
+                      required:
+                      - name
+                      - namespace
+                      - uid
+                      type: object
+                    by:
+                      description: SPIFFE id of the supervisor.
+                      maxLength: 512
+                      type: string
+                    hat:
+                      description: Name of the hat.
+                      maxLength: 63
+                      type: string
+                    reason:
+                      description: Reason that the supervisor has given.
+                      maxLength: 512
+                      nullable: true
+                      type: string
+                    wearer:
+                      description: SPIFFE id of the wearer.
+                      maxLength: 512
+                      type: string
+                  required:
+                  - action
+                  - at
+                  - bindingRef
+                  - by
+                  - hat
+                  - wearer
+                  type: object
+                maxItems: 256
+                type: array
+                x-kubernetes-list-type: atomic
             type: object
         required:
         - spec

@@ -151,6 +151,53 @@ spec:
             summary: The operator cannot read the {{ $labels.kind }} {{ $labels.name }}; its /readyz says what mends it.
             command: kubectl get --output=yaml --namespace={{ $labels.namespace }} -- {{ $labels.kind }} {{ $labels.name }}
 
+    - name: hatrack-upkeep
+      rules:
+        # etcd refuses all writes at 2 GiB, unless it was given another quota.
+        - alert: DatastoreFilling
+          expr: |
+            group (
+              hatrack_operator_datastore_size_bytes > 0.7 * 2 ^ 31
+              and on (job, instance) hatrack_operator_leads{job="hatrack-operator"} == 1
+              or ALERTS{alertname="DatastoreFilling", alertstate="firing", job=""} unless on () hatrack_operator_leads{job="hatrack-operator"} == 1
+            )
+          for: 30m
+          keep_firing_for: 5m
+          labels:
+            source: operator
+          annotations:
+            summary: etcd has used 70 % of its 2 GiB. Lower swapRetentionDays, then restart k3s on each server to free the space.
+            command: kubectl edit hatpolicy default
+        # It ends a week after the expiry, so that a person who needs no new certificate does not keep it firing.
+        - alert: PersonExpiring
+          expr: |
+            group by (user) (
+              hatrack_operator_person_expiry_timestamp_seconds{user=~"[A-Za-z0-9][-._@:+A-Za-z0-9]*"} - time() < 14 * 24 * 3600 > -7 * 24 * 3600
+              and on (job, instance) hatrack_operator_leads{job="hatrack-operator"} == 1
+              or ALERTS{alertname="PersonExpiring", alertstate="firing", job=""} unless on () hatrack_operator_leads{job="hatrack-operator"} == 1
+            )
+          for: 30m
+          keep_firing_for: 5m
+          labels:
+            source: operator
+          annotations:
+            summary: The certificate of {{ $labels.user }} expires within two weeks, or has expired.
+            command: hatrack person add {{ $labels.user }} --write-kubeconfig new.kubeconfig
+        # Each control plane has its own, so this reads all operators.
+        - alert: ControlPlaneExpiring
+          expr: |
+            group by (holder) (
+              hatrack_operator_certificate_expiry_timestamp_seconds{job="hatrack-operator", holder=~"k3s|operator"} - time() < 14 * 24 * 3600
+              or ALERTS{alertname="ControlPlaneExpiring", alertstate="firing", job=""} unless on () hatrack_operator_leads{job="hatrack-operator"} == 1
+            )
+          for: 30m
+          keep_firing_for: 5m
+          labels:
+            source: operator
+          annotations:
+            summary: A certificate of {{ $labels.holder }} expires within two weeks, and was not renewed. Look on each control plane.
+            command: systemctl status hatrack-k3s-renewal hatrack-operator-access
+
     - name: hatrack-repair
       rules:
         # The machine writes these labels.

@@ -19,3 +19,4 @@ resources:
   - operator-approvals.yaml
   - operator-fence.yaml
   - operator-nodes.yaml
+  - operator-tokens.yaml

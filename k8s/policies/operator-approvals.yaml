@@ -36,6 +36,7 @@ spec:
         (variables.asker.startsWith('system:bootstrap:') && 'system:bootstrappers:society' in variables.groups &&
         variables.groups.exists_one(g, g.startsWith('system:bootstrappers:society:')) &&
         variables.groups.exists_one(g, g.startsWith('system:bootstrappers:society-class:'))) ||
+        variables.asker.matches('^system:serviceaccount:society-enrollment:([^.]+[.]){3}[0-9]+$') ||
         (variables.asker.startsWith('system:node:') && 'system:nodes' in variables.groups) ||
         (variables.asker.startsWith('society:node:') && 'society:nodes' in variables.groups)
   validations:

@@ -42,6 +42,9 @@ rules:
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create]
+  # For the size of etcd, and the expiry of the certificates of k3s.
+  - nonResourceURLs: [/metrics]
+    verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -72,10 +75,10 @@ rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [get, list, watch, create, update, patch]
-  # Records which HatSwaps were announced.
+  # One records which HatSwaps were announced, and others when the certificates of people expire.
   - apiGroups: [""]
     resources: [configmaps]
-    verbs: [create]
+    verbs: [create, list]
   - apiGroups: [""]
     resources: [configmaps]
     resourceNames: [hatrack-announced]

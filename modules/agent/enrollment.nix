@@ -67,8 +67,8 @@ in
         `/var/lib/hatrack-enrollment/token.toml`, where the installer puts the token
       '';
       description = ''
-        Token file on the machine, made by `hatrack token create`. The agent needs it until it has a certificate, and again if the
-        certificate has expired while the machine was off.
+        Token file on the machine, made by `hatrack token create`. The agent needs it until it has a certificate, and a new one if
+        the certificate has expired while the machine was off.
       '';
     };
 

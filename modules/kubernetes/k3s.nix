@@ -82,6 +82,16 @@ in
       description = "Labels of the Kubernetes node when it registers.";
     };
 
+    watchSeconds = mkOption {
+      type = types.ints.positive;
+      default = 60;
+      example = 1800;
+      description = ''
+        A watch that sets no timeout of its own, such as `kubectl get --watch`, ends after one to two times this many seconds.
+        Kubernetes checks permissions only when a watch begins. Its own default is 1800.
+      '';
+    };
+
     flags = mkOption {
       type = types.listOf types.str;
       default = [ ];
@@ -178,6 +188,7 @@ in
             "--write-kubeconfig-mode=0600"
             "--disable=traefik"
             "--disable=servicelb"
+            "--kube-apiserver-arg=min-request-timeout=${toString cfg.watchSeconds}"
           ]
           ++ lib.optional (cfg.agentTokenFile != null) "--agent-token-file=${cfg.agentTokenFile}"
           ++ map (name: "--tls-san=${name}") (

@@ -13,6 +13,7 @@
 //! | NATS without a stream | at least once, to the current subscribers |
 //! | log | at least once |
 
+mod backlog;
 mod channel;
 mod checkpoint;
 mod event;
@@ -34,12 +35,14 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
+use self::backlog::Backlog;
 use self::channel::{BoxError, Channel};
 use self::checkpoint::Checkpoint;
 use crate::config::Config;
 use crate::context::Context;
 use crate::metrics::Announcements;
 use crate::observe::{Cache, ClusterState};
+use crate::record_pages::RecordPages;
 
 /// Starts a worker for each channel.
 pub struct Announcer {
@@ -76,10 +79,10 @@ impl Announcer {
             }
             let checkpoint = Checkpoint::new(&self.config, &self.client);
             self.saved = checkpoint.load().await;
-            self.start(log::Log);
-            self.start(event::Events::new(&self.config, &self.client));
+            self.start(log::Log).await;
+            self.start(event::Events::new(&self.config, &self.client)).await;
             if let Some(nats) = nats::Nats::new(&self.config) {
-                self.start(nats);
+                self.start(nats).await;
             }
             tokio::select! {
                 () = checkpoint.save_changes(&self.positions) => return,
@@ -92,16 +95,29 @@ impl Announcer {
         }
     }
 
-    fn start<C: Channel + 'static>(&mut self, channel: C) {
+    async fn start<C: Channel + 'static>(&mut self, channel: C) {
         let records = self.cache.records();
         let saved = self.saved.get(C::NAME).copied();
         let replay = self.config.announce.replay.get();
-        let start = start_position(&self.cache.world(), saved, *records.borrow(), replay);
+        let newest = *records.borrow();
+        let world = self.cache.world();
+        let pages = RecordPages::new(&self.client, self.config.api.request_timeout.get());
+        let mut start = start_position(&world, saved, newest, replay);
+
+        // The replay is a courtesy, so the records in the cache will do if the others cannot be read.
+        if saved != Some(start)
+            && world.evicted_swaps().is_some_and(|evicted| evicted.newest >= ago(replay))
+            && let Ok(Some(first)) = backlog::first_since(pages.clone(), ago(replay)).await
+        {
+            start = start.min(first.saturating_sub(1));
+        }
+
+        let backlog = Backlog::new(self.cache.clone(), pages);
         let (position, changes) = watch::channel(start);
         self.positions.insert(C::NAME, changes);
         let (cache, announcements) = (self.cache.clone(), self.announcements.clone());
         let backoff = self.config.backoff.start();
-        self.workers.spawn(Worker { channel, cache, records, position, backoff, announcements }.run());
+        self.workers.spawn(Worker { channel, cache, backlog, records, position, backoff, announcements }.run());
     }
 }
 
@@ -111,16 +127,22 @@ fn start_position(world: &World, saved: Option<u64>, newest: u64, replay: Durati
     if let Some(saved) = saved.filter(|saved| *saved <= newest) {
         return saved;
     }
-    let replay = SignedDuration::try_from(replay).unwrap_or(SignedDuration::MAX);
-    let since = Timestamp::now().saturating_sub(replay).unwrap_or(Timestamp::MIN);
+    let since = ago(replay);
     let mut recent = world.swaps_stored_after(0).filter(|(_, swap)| swap.spec.occurred_at.0 >= since);
     recent.next().map_or(newest, |(version, _)| version.saturating_sub(1).min(newest))
+}
+
+fn ago(time: Duration) -> Timestamp {
+    let time = SignedDuration::try_from(time).unwrap_or(SignedDuration::MAX);
+
+    Timestamp::now().saturating_sub(time).unwrap_or(Timestamp::MIN)
 }
 
 /// Announces the records on one channel in order.
 struct Worker<C> {
     channel: C,
     cache: Cache,
+    backlog: Backlog,
     /// The version up to which all records are known.
     records: watch::Receiver<u64>,
     /// The version up to which all records are announced.
@@ -133,15 +155,13 @@ impl<C: Channel> Worker<C> {
     async fn run(mut self) {
         let mut failures = FailureLog::default();
         loop {
-            let newest = *self.records.borrow_and_update();
-            let Some((version, swap)) = self.next(newest) else {
-                if self.records.changed().await.is_err() {
-                    return;
+            match self.announce_next().await {
+                Ok(None) => {
+                    if self.records.changed().await.is_err() {
+                        return;
+                    }
                 }
-                continue;
-            };
-            match self.announce(&swap).await {
-                Ok(()) => {
+                Ok(Some(version)) => {
                     self.position.send_replace(version);
                     failures.log_end(&format!("announcing records again: {}", C::NAME));
                     self.backoff.reset();
@@ -155,11 +175,14 @@ impl<C: Channel> Worker<C> {
         }
     }
 
-    /// The oldest record that was not announced.
-    fn next(&self, newest: u64) -> Option<(u64, Arc<HatSwap>)> {
-        let world = self.cache.world();
-        let next = world.swaps_stored_after(*self.position.borrow()).next();
-        next.filter(|(version, _)| *version <= newest).map(|(version, swap)| (version, Arc::clone(swap)))
+    /// Announces the oldest record that was not announced, and returns its version.
+    async fn announce_next(&mut self) -> Result<Option<u64>, BoxError> {
+        let newest = *self.records.borrow_and_update();
+        let position = *self.position.borrow();
+        let Some((version, swap)) = self.backlog.after(position, newest).await? else { return Ok(None) };
+
+        self.announce(&swap).await?;
+        Ok(Some(version))
     }
 
     async fn announce(&mut self, swap: &HatSwap) -> Result<(), BoxError> {

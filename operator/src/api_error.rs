@@ -159,7 +159,7 @@ impl ApiError {
         match self.reason() {
             Reason::Unauthorized => Some("renew the operator's certificate or kubeconfig"),
             Reason::Forbidden => Some(
-                "apply hatrack's roles: `hatrack manifests rbac | kubectl apply -f -`; if a policy refused the request, its message says why",
+                "apply hatrack's roles: `hatrack manifests policies rbac | kubectl apply -f -`; if a policy refused the request, its message says why",
             ),
             Reason::NotFound => Some(
                 "install the CRDs: `hatrack manifests crds | kubectl apply -f -`, or create the namespace in the message",

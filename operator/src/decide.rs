@@ -14,7 +14,8 @@
 //!
 //! * A binding stays as it is. Its grants still end on time ([`Backstop`]).
 //! * A node keeps its hats and gets no new ones.
-//! * A grant, the status of a hat or policy, and the deletion of a record are tried again later. Nothing depends on them.
+//! * A grant, the status of a hat or policy, and the deletion of a record are tried again later. Only the removal of a binding with a
+//!   verdict waits for that.
 
 mod act;
 mod backstop;

@@ -14,6 +14,7 @@ mod request;
 mod rules;
 #[cfg(test)]
 mod samples;
+mod used_tokens;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -37,6 +38,7 @@ use tokio::time::sleep;
 use self::access::Access;
 use self::request::Request;
 use self::rules::{Claim, ClusterFacts, CsrDecision, Denial, RateLimit, WaitReason};
+use self::used_tokens::UsedTokens;
 use crate::api_error::{ApiError, Reason, with_timeout};
 use crate::canary::FenceStatus;
 use crate::clock::now;
@@ -54,6 +56,7 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.');
 pub struct Approver {
     api: Api<CertificateSigningRequest>,
     access: Access,
+    used_tokens: UsedTokens,
     events: Events,
     cache: Cache,
     leadership: Leadership,
@@ -80,6 +83,7 @@ impl Approver {
         Self {
             api: Api::all(context.client.clone()),
             access: Access::new(context.client.clone(), timeout),
+            used_tokens: UsedTokens::new(context.client.clone(), timeout),
             events: Events::new(&context.client, timeout),
             cache: context.cache.clone(),
             leadership: context.leadership.clone(),
@@ -112,9 +116,12 @@ impl Approver {
             }
             self.fence.mark_unchanged();
             let mut failure = self.decide_all().await.err();
+            self.used_tokens.revoke(&self.requests, &self.cache.world()).await;
             let again = match failure {
                 Some(_) => Some(backoff.next_delay()),
-                None => (!self.waiting.is_empty()).then(|| self.config.look_again.get()),
+                None => {
+                    (!self.waiting.is_empty() || self.used_tokens.is_waiting()).then(|| self.config.look_again.get())
+                }
             };
             tokio::select! {
                 event = events.next() => match event {

@@ -56,15 +56,18 @@ mod node_labels;
 mod observe;
 mod operator;
 mod readiness;
+mod record_pages;
 #[cfg(test)]
 mod reference;
 mod registry;
 mod removal;
+mod retention;
 mod revocation;
 mod runs;
 mod serve;
 mod society;
 mod unreadable;
+mod upkeep;
 mod workloads;
 
 use std::path::Path;

@@ -1,6 +1,7 @@
 //! The operator's metrics. Tasks increment the counters; gauges are set at each scrape.
 
 mod troubles;
+mod upkeep;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,6 +18,7 @@ use std::sync::atomic::AtomicU64;
 
 use self::troubles::TroubleGauges;
 pub use self::troubles::Troubles;
+use self::upkeep::UpkeepGauges;
 use crate::api_error::Reason;
 
 /// Labels end up in messages, and the name of a role or a reason from a machine can have any character.
@@ -159,6 +161,7 @@ pub struct Metrics {
     pub announcements: Announcements,
     pub enrollments: Enrollments,
     pub revocations: Revocations,
+    pub upkeep: UpkeepGauges,
     bindings: Family<PhaseLabel, Gauge>,
     held: Family<ReasonLabel, Gauge>,
     unhealthy: Family<ReasonLabel, Gauge>,
@@ -236,6 +239,7 @@ impl Metrics {
             metrics.unreadable.clone(),
         );
         metrics.troubles.register(&mut registry);
+        metrics.upkeep.register(&mut registry);
         let build = Family::<BuildLabel, Gauge>::default();
         build.get_or_create(&BuildLabel { version: env!("CARGO_PKG_VERSION") }).set(1);
         registry.register("build_info", "1, with the version of the operator as its label", build);
@@ -325,6 +329,9 @@ mod tests {
         metrics.decisions.acted("record", "done");
         metrics.announcements.count("event", "done");
         metrics.enrollments.count("denied", "Revoked");
+        metrics.upkeep.set_datastore(Some(1.0));
+        metrics.upkeep.set_certificate("k3s", Some(jiff::Timestamp::MAX));
+        metrics.upkeep.set_people(&[("ada".to_owned(), jiff::Timestamp::MAX)].into());
         let hat: Decoded<Hat> =
             serde_json::from_str(r#"{"metadata": {"name": "a"}, "spec": {"termSeconds": "x"}}"#).unwrap();
         let values = Gauges {

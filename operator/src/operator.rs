@@ -23,7 +23,7 @@ use crate::leader::{Elector, LeaseRelease};
 use crate::metrics::Metrics;
 use crate::observe::{self, Cache};
 use crate::serve::Status;
-use crate::{enroll, health, mesh, node_labels, readiness, revocation, society, unreadable};
+use crate::{enroll, health, mesh, node_labels, readiness, retention, revocation, society, unreadable, upkeep};
 
 /// Threads for requests, watches and HTTP. Decisions run on a thread of their own.
 const THREADS: usize = 2;
@@ -100,6 +100,7 @@ fn start(tasks: &mut JoinSet<()>, config: Config, listener: TcpListener) -> (Con
     observe::start(tasks, &context.config, &context.client, &context.cache);
     tasks.spawn(elector.run());
     tasks.spawn(canary.run(context.cache.clone()));
+    tasks.spawn(upkeep::run(context.clone()));
     let status = Arc::new(Status::new(&context));
     tasks.spawn(endpoints::serve(listener, Arc::clone(&status)));
     tasks.spawn(systemd::report(move || status.line()));
@@ -116,6 +117,7 @@ fn start_leading(tasks: &mut JoinSet<()>, context: &Context) -> anyhow::Result<(
     tasks.spawn(health::ProblemAnnouncer::new(context).run());
     tasks.spawn(node_labels::Labeller::new(context).run());
     tasks.spawn(announce::Announcer::new(context).run());
+    tasks.spawn(retention::Collector::new(context).run());
     tasks.spawn(enroll::Approver::new(context).run());
     tasks.spawn(revocation::Revoker::new(context).run());
     tasks.spawn(readiness::ConditionWriter::new(context).run());

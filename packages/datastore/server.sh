@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The steps of a backup and of a restore that run on a server: `server.sh STEP [ARGUMENT...]`. It is sent over ssh and takes everything from
+# The steps of `backup`, `restore` and `close-streams` that run on a server: `server.sh STEP [ARGUMENT...]`. It is sent over ssh and takes everything from
 # the unit of k3s, so it works on the system of any release. Each step may be interrupted and repeated.
 set -euo pipefail
 export LC_ALL=C
@@ -233,17 +233,28 @@ UNIT
   remember unfinished "$2"
 }
 
-# start SECONDS
-start() {
-  local deadline=$((SECONDS + $1)) renewal
-  rm -f $hold
-  sync --file-system /etc/systemd
-  systemctl daemon-reload
-  systemctl start --no-block k3s.service
+await_ready() { # SECONDS
+  local deadline=$((SECONDS + $1))
   until is_ready; do
     [ $SECONDS -lt $deadline ] || fail "k3s is not ready after $1 seconds: see \`journalctl --unit k3s\` there"
     sleep 1
   done
+}
+
+# step_restart SECONDS. The unit has no limit for its start.
+step_restart() {
+  timeout "$1" systemctl try-restart k3s.service || fail "k3s has not restarted within $1 seconds: see \`journalctl --unit k3s\` there"
+  await_ready "$1"
+}
+
+# start SECONDS
+start() {
+  local renewal
+  rm -f $hold
+  sync --file-system /etc/systemd
+  systemctl daemon-reload
+  systemctl start --no-block k3s.service
+  await_ready "$1"
   rm -f $state/repeats
   # Operator, lender and agent may have certificates of a cluster that the founder has founded meanwhile. Not every server has all.
   for renewal in hatrack-operator-access hatrack-peers-access hatrack-enroll; do systemctl start --no-block $renewal.service 2>/dev/null || true; done

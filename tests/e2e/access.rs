@@ -2,144 +2,15 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::time::Duration;
 
-use hatrack_api::{Hat, HatPolicy};
-use hatrack_testbed::{
-    ControlPlane, FaultProxy, Matcher, Options, PrivateControlPlane, Program, Response, kubectl, program, soon,
-};
+use hatrack_api::Hat;
+use hatrack_testbed::{FaultProxy, Matcher, Response};
 use http::{Method, StatusCode};
-use kube::Api;
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
-use tempfile::TempDir;
-use tokio::time::{Duration, sleep};
 
-use crate::cluster::create;
-use crate::person::Ended;
-use crate::programs::patient_operator;
-
-const MANIFESTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../k8s");
-const PAUSE: Duration = Duration::from_millis(250);
-
-/// A folder with kubeconfigs, which are named as their users. `admin` names its CA certificate as a file.
-struct Office {
-    operator: Program,
-    plane: PrivateControlPlane,
-    folder: TempDir,
-}
-
-impl Office {
-    async fn open() -> Self {
-        let plane = ControlPlane::private(Options { audit: false, ..Options::default() }).await.unwrap();
-        plane.install(Path::new(MANIFESTS)).await.unwrap();
-        let folder = TempDir::new().unwrap();
-        let certificate = plane.client_certificate("society:operator", &[], Duration::from_hours(1)).unwrap();
-        let operator = patient_operator(folder.path(), &plane.kubeconfig_for(&certificate).unwrap());
-        let mut admin = read(&plane.kubeconfig_for(&plane.admin_identity().unwrap()).unwrap());
-        admin["clusters"][0]["cluster"] = json!({"server": plane.url(), "certificate-authority": "ca.pem"});
-        let office = Self { operator, plane, folder };
-        fs::write(office.file("ca.pem"), office.plane.ca_pem()).unwrap();
-        fs::write(office.file("admin"), admin.to_string()).unwrap();
-        office.ok("admin", "kubectl create namespace farm").await;
-        let limits = json!({"spec": {"throttles": {"warmupSeconds": 0, "cooldownSeconds": 0}}});
-        office.ok("admin", &format!("kubectl patch hatpolicy default --type merge --patch {limits}")).await;
-        office.make_hat("reader", &json!({})).await;
-        office
-    }
-
-    /// A hat that lets its wearer get the pods of `farm`.
-    async fn make_hat(&self, name: &str, throttles: &Value) {
-        let authority = json!({"namespaces": ["farm"], "rules": [{"verbs": ["get"], "resources": ["pods"]}]});
-        let spec = serde_json::from_value(json!({"authority": authority, "throttles": throttles})).unwrap();
-        create(Api::<Hat>::all(self.plane.admin().await.unwrap()), json!(Hat::new(name, spec))).await;
-    }
-
-    /// Turns runs on, and starts their controller. Without a kubelet, their pods never start.
-    async fn start_runs(&self) -> Program {
-        self.plane.install(&Path::new(MANIFESTS).join("runs")).await.unwrap();
-
-        let token = self.ok("admin", "kubectl create token hatrack-runs -n society-system").await;
-        let mut kubeconfig = read(&self.file("admin"));
-        kubeconfig["users"][0]["user"] = json!({"token": token.trim()});
-        fs::write(self.file("controller"), kubeconfig.to_string()).unwrap();
-
-        let mut command = Command::new(program("hatrack-operator").unwrap());
-        command.args(["runs", "--helper-image", "localhost/hatrack:test", "--kubeconfig"]);
-        Program::start(command.arg(self.file("controller")))
-    }
-
-    fn file(&self, name: &str) -> PathBuf {
-        self.folder.path().join(name)
-    }
-
-    /// A proxy, and the kubeconfig `proxied` of an administrator who uses it.
-    fn proxy(&self) -> FaultProxy {
-        let (plane, admin) = (&self.plane, self.plane.admin_identity().unwrap());
-        let proxy = FaultProxy::start(plane, &admin).unwrap();
-        fs::copy(plane.kubeconfig_via(proxy.url(), &admin).unwrap(), self.file("proxied")).unwrap();
-        proxy
-    }
-
-    async fn run(&self, user: &str, line: &str) -> Ended {
-        let mut words = line.split_whitespace();
-        let path = if words.next() == Some("kubectl") { kubectl() } else { program("hatrack") };
-        let mut command = Command::new(path.unwrap());
-        command.args(words).current_dir(self.folder.path()).env_clear();
-        command.env("KUBECONFIG", self.file(user)).env("HOME", self.folder.path());
-        let output = tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap();
-        let text = |bytes| String::from_utf8(bytes).unwrap();
-        let ended =
-            Ended { code: output.status.code().unwrap(), stdout: text(output.stdout), stderr: text(output.stderr) };
-        eprintln!("{user} $ {line}\n{}{}", ended.stdout, ended.stderr);
-        ended
-    }
-
-    async fn ok(&self, user: &str, line: &str) -> String {
-        self.assert_output(user, line, 0, &[]).await
-    }
-
-    /// Checks the exit code and the messages, and returns the data.
-    async fn assert_output(&self, user: &str, line: &str, code: i32, words: &[&str]) -> String {
-        let ended = self.run(user, line).await;
-        assert_eq!(ended.code, code, "{line}");
-        for word in words {
-            assert!(ended.stderr.contains(word), "`{line}` does not say `{word}`");
-        }
-        ended.stdout
-    }
-
-    async fn until(&self, user: &str, line: &str, code: i32) {
-        let asked = async {
-            while self.run(user, line).await.code != code {
-                sleep(PAUSE).await;
-            }
-        };
-        soon(line, asked).await;
-    }
-
-    /// The entry of `person list`.
-    async fn listed(&self, user: &str) -> Value {
-        let list: Value = serde_json::from_str(&self.ok("admin", "hatrack person list -o json").await).unwrap();
-        list["people"].as_array().unwrap().iter().find(|person| person["user"] == user).cloned().unwrap_or_default()
-    }
-
-    async fn policy(&self) -> HatPolicy {
-        Api::all(self.plane.admin().await.unwrap()).get("default").await.unwrap()
-    }
-
-    /// All roles and role bindings of people.
-    async fn roles(&self) -> String {
-        let kinds = "clusterroles,clusterrolebindings,roles,rolebindings";
-        self.ok("admin", &format!("kubectl get {kinds} -A -l app.kubernetes.io/managed-by=hatrack-person -o name"))
-            .await
-    }
-}
-
-fn read(path: &Path) -> Value {
-    serde_json::from_str(&fs::read_to_string(path).unwrap()).unwrap()
-}
+use crate::office::Office;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn person_has_what_its_hats_need_until_it_is_removed() {

@@ -2,6 +2,8 @@
 //!
 //! * `people`: who asks, wears, vouches, judges and looks is told what happens.
 //! * `access`: an administrator adds and removes people.
+//! * `probation`, `off_boarding`, `tokens`: access that ends stays ended.
+//! * `records`: a cluster has more records than the operator keeps.
 //! * `tutorial`: the commands of `docs/tutorial.md` do what it says.
 //! * `tunnel`: phones come to the wearer's computer, through a real sshd and adb.
 //! * `peers`: clusters lend hats to each other. `rdf`: other programs read their exports.
@@ -33,6 +35,8 @@ mod monitoring {
     mod servers;
     mod trouble;
 }
+mod off_boarding;
+mod office;
 mod peers {
     mod faults;
     mod lending;
@@ -41,8 +45,10 @@ mod peers {
 }
 mod people;
 mod person;
+mod probation;
 mod programs;
 mod rdf;
+mod records;
 mod released;
 #[allow(clippy::needless_pass_by_value, reason = "JSON is written in place")]
 mod society {
@@ -53,6 +59,7 @@ mod society {
     mod upgrade;
     mod workloads;
 }
+mod tokens;
 mod transcript;
 mod tunnel;
 mod tutorial;

@@ -76,6 +76,7 @@ hosts
     hatrack-add
     hatrack-agent
     hatrack-backup
+    hatrack-close-streams
     hatrack-dra
     hatrack-fleet
     hatrack-init

@@ -66,6 +66,8 @@ let
       "operator.json" = config: json config.hatrack.operator.settings;
     }
     // unit "hatrack-prune-manifests.service"
+    // unit "hatrack-k3s-renewal.service"
+    // unit "hatrack-k3s-renewal.timer"
     // unit "hatrack-operator.service"
     // unit "hatrack-operator-access.service"
     // unit "hatrack-operator-access.timer";

@@ -35,7 +35,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// A kubeconfig that authenticates with a bootstrap token.
+    /// A kubeconfig that authenticates with an enrollment token.
     pub fn with_token(&self, token: &str) -> Kubeconfig {
         serde_json::from_value(self.kubeconfig(&json!({"token": token}))).unwrap_or_default()
     }

@@ -102,7 +102,7 @@ impl EnrollError {
                  --class CLASS --replace`",
             ),
             Self::Api(Failure::Forbidden { .. }) => {
-                Some("apply hatrack's roles: `hatrack manifests rbac | kubectl apply -f -`")
+                Some("apply hatrack's roles: `hatrack manifests policies rbac | kubectl apply -f -`")
             }
             Self::Api(failure) => failure.hint(),
             Self::Denied(_) => Some("follow the message; the agent then retries by itself"),

@@ -225,8 +225,8 @@ pub struct Cosign {
 
 /// Revoke a hat, put its wearer on probation, or end the probation.
 ///
-/// Needs the verb `supervise` on the hat, which wearers of a supervising hat have. A revocation is final. On probation, a wearer has
-/// read-only authority.
+/// Needs the verb `supervise` on the hat, which wearers of a supervising hat have. A revocation is final, and ends one binding. A
+/// probation holds the wearer until it is restored: all its bindings for the hat are read-only, and its new requests wait.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:

@@ -34,13 +34,13 @@ pub struct History {
     pub output: OutputOptions,
 }
 
-#[derive(Debug, Default, Args)]
+#[derive(Clone, Debug, Default, Args)]
 pub struct HistoryFilter {
     /// Only this hat
     #[arg(long, value_name = "HAT", value_parser = object_name)]
     pub hat: Option<String>,
 
-    /// Only this wearer or proposer: `ada`, `people/ada`, NAMESPACE/ACCOUNT or a SPIFFE id
+    /// Only this wearer or proposer: a user name such as `ada`, `people/ada`, NAMESPACE/ACCOUNT or a SPIFFE id
     #[arg(long, value_name = "WEARER")]
     pub wearer: Option<String>,
 

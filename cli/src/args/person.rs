@@ -10,6 +10,7 @@ use regex::Regex;
 
 use super::options::{ClusterOptions, OutputOptions};
 use super::values::{duration, https_address, object_name};
+use crate::people::{MAX_PLAIN_NAME, is_plain_name};
 
 /// Let people wear, co-sign and judge hats, or end their access.
 ///
@@ -35,8 +36,8 @@ pub enum PersonVerb {
     List(ListPeople),
     /// End the access and the hats of a person, even if the certificate is still valid
     ///
-    /// Deletes the grants that `add` has made, the identity, and all requests of the person. Grants that others have made to this user
-    /// are named and stay. Administrators can remove themselves.
+    /// Deletes the identity and all requests of the person, and the grants of `add`, of hats, of runs and of builds. It then lists what it
+    /// cannot end, such as open connections, ssh keys and grants that others have made. Administrators can remove themselves.
     Remove(RemovePerson),
 }
 
@@ -145,25 +146,36 @@ pub struct RemovePerson {
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     pub name: String,
 
+    /// Only show the access of the person, and change nothing
+    #[arg(long)]
+    pub dry_run: bool,
+
     #[command(flatten)]
     pub cluster: ClusterOptions,
 }
 
-/// A name that fits into a certificate and into the name of a role, and that no program of Kubernetes or hatrack has.
+/// A plain name, or `ISSUER#SUBJECT` as Kubernetes names a user of OIDC, that no program of Kubernetes or hatrack has.
 fn user_name(text: &str) -> Result<String, String> {
-    const MAX_LENGTH: usize = 64;
+    /// As in the schema of the policy.
+    const MAX_LENGTH: usize = 256;
     /// Names under which API servers call kubelets.
     const KUBELET_CLIENTS: [&str; 2] = ["kube-apiserver", "kube-apiserver-kubelet-client"];
     let lower = text.to_ascii_lowercase();
     if lower.starts_with("system:") || lower.starts_with("society:") || KUBELET_CLIENTS.contains(&text) {
         return Err("must be the name of a person: this one is reserved for Kubernetes or hatrack".to_owned());
     }
-    let is_plain = text.starts_with(|c: char| c.is_ascii_alphanumeric())
-        && text.chars().all(|c| c.is_ascii_alphanumeric() || "._-@:+".contains(c));
-    if is_plain && text.len() <= MAX_LENGTH {
+
+    let parts = text.strip_prefix("https://").and_then(|rest| rest.split_once('#'));
+    let is_of_oidc = parts.is_some_and(|(issuer, subject)| !issuer.is_empty() && !subject.is_empty())
+        && text.len() <= MAX_LENGTH
+        && text.chars().all(|c| c.is_ascii_graphic());
+    if is_plain_name(text) || is_of_oidc {
         return Ok(text.to_owned());
     }
-    Err(format!("must consist of at most {MAX_LENGTH} letters, digits and `._-@:+`, and begin with a letter or digit"))
+
+    Err(format!(
+        "must consist of at most {MAX_PLAIN_NAME} letters, digits and `._-@:+`, and begin with a letter or digit; or be `https://ISSUER#SUBJECT`"
+    ))
 }
 
 fn spiffe_id(text: &str) -> Result<String, String> {

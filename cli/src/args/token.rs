@@ -11,8 +11,8 @@ use super::values::{class, duration, https_address, node_name};
 
 /// Manage the tokens with which machines enroll.
 ///
-/// A machine that is not a Kubernetes node gets its first certificate with a token for its name and class. Tokens are Secrets in
-/// `kube-system`, so these commands need the access of a cluster administrator.
+/// A machine that is not a Kubernetes node gets its first certificate with a token for its name and class. The operator revokes
+/// the token when the machine has enrolled. These commands need the access of a cluster administrator.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -39,7 +39,8 @@ pub enum TokenVerb {
 /// Create a token for a machine, and print its token file.
 ///
 /// The file contains the address of the API server and the hash of the cluster's CA certificate, so that the machine sends the token
-/// to no other server. Keep it secret: anybody who has it can enroll as this machine until the token expires.
+/// to no other server. Keep it secret: anybody who has it can enroll as this machine until the token is used or expires.
+/// `enrollmentToken` in the HatPolicy selects the kind of the token.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:

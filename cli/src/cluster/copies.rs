@@ -75,12 +75,24 @@ impl Copies {
 
     /// The last list of a kind. Deletes a copy that is damaged or too old, so that nobody counts on it again.
     pub fn recall<K: Kind>(&self, now: Timestamp) -> Option<LastKnown<Vec<K>>> {
+        self.read(now).map(|copy| LastKnown::new(copy.items, copy.seen_at.min(now)))
+    }
+
+    /// Changes the copy of a kind that is too large to list.
+    pub fn change<K: Kind>(&self, now: Timestamp, change: impl FnOnce(&mut Vec<K>)) {
+        let mut objects = self.read(now).map(|copy| copy.items).unwrap_or_default();
+        change(&mut objects);
+
+        self.keep(&objects, now);
+    }
+
+    fn read<K: Kind>(&self, now: Timestamp) -> Option<Stored<Vec<K>>> {
         let text = hatrack_service::file::read(&self.file::<K>()?, MAX_SIZE).ok()?;
         let stored = serde_json::from_slice::<Stored<Vec<K>>>(&text).ok().filter(|copy| is_recent(copy.seen_at, now));
         if stored.is_none() {
             self.forget::<K>();
         }
-        stored.map(|copy| LastKnown::new(copy.items, copy.seen_at.min(now)))
+        stored
     }
 
     /// The last lists of all kinds.

@@ -4,13 +4,12 @@ use std::fmt::Debug;
 use std::sync::OnceLock;
 
 use hatrack_api::{Agent, ClusterNode, Hat, HatBinding, HatPolicy, HatSwap, Pheromone, Proposal, Umwelt};
+use hatrack_schema::Schema;
 use k8s_openapi::NamespaceResourceScope;
 use kube::core::object::HasSpec;
 use kube::{CustomResourceExt, Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-
-use super::schema::Schema;
 
 pub trait Kind:
     Resource<DynamicType = ()>

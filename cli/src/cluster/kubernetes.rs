@@ -4,12 +4,14 @@ mod account;
 mod binding_change;
 mod builds;
 mod certificates;
+mod expiry;
 mod heartbeat;
 mod node_change;
 mod pages;
 mod peers;
 mod people;
 pub mod quotas;
+mod records;
 mod runs;
 mod society;
 mod targets;
@@ -38,7 +40,7 @@ use self::unreadable::Flaws;
 use super::copies::Copies;
 use super::kind::{Kind, Namespaced};
 use super::request::HatRequest;
-use super::snapshot::Snapshot;
+use super::snapshot::{Records, Snapshot};
 use crate::clock;
 use crate::hints::apply_manifests;
 use crate::registration::{Registered, Registration, RegistrationError};
@@ -71,7 +73,7 @@ const COPY_KUBECONFIG: &str = "copy the one of a server: \
 type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 pub struct Kubernetes {
-    config: Config,
+    pub config: Config,
     /// Copies of the last lists.
     pub copies: Copies,
     client: Client,
@@ -240,6 +242,14 @@ impl Error {
     }
 }
 
+/// `None` if the user has no permission for the request.
+pub fn unless_forbidden<T>(answer: anyhow::Result<T>) -> anyhow::Result<Option<T>> {
+    match answer {
+        Err(error) if error.downcast_ref().is_some_and(Error::is_forbidden) => Ok(None),
+        answer => answer.map(Some),
+    }
+}
+
 fn is_missing_file(error: &(dyn std::error::Error + 'static)) -> bool {
     matches!(error.downcast_ref(), Some(KubeconfigError::ReadConfig(source, _)) if source.kind() == io::ErrorKind::NotFound)
 }
@@ -324,6 +334,7 @@ impl Kubernetes {
         _ = rustls::crypto::ring::default_provider().install_default();
         let (config, name) = config(context).await?;
         clock::must_be_real("a Kubernetes cluster")?;
+        expiry::warn(&config);
         Ok(Self::of(config, name, LIMITS)?)
     }
 
@@ -419,16 +430,12 @@ impl Kubernetes {
         self.checked::<K, _>(self.get_of(&self.api::<K>(), name).await)
     }
 
-    /// The records of all transitions.
-    pub async fn records(&self) -> Result<Vec<HatSwap>, Error> {
-        self.keep(self.list_of(&Api::namespaced(self.client.clone(), SYSTEM_NAMESPACE)).await)
-    }
-
     /// All objects that the scheduler needs.
-    pub async fn snapshot(&self) -> Result<Snapshot, Error> {
-        let (hats, bindings, swaps, policies, nodes) =
-            tokio::try_join!(self.list(), self.list(), self.records(), self.list(), self.list())?;
-        Ok(Snapshot { hats, bindings, swaps, policies, nodes, ..Snapshot::default() })
+    pub async fn snapshot(&self, wanted: Records<'_>) -> Result<Snapshot, Error> {
+        let (hats, bindings, policies, nodes) = tokio::try_join!(self.list(), self.list(), self.list(), self.list())?;
+        let snapshot = Snapshot { hats, bindings, policies, nodes, ..Snapshot::default() };
+
+        Ok(Snapshot { swaps: self.records_for(&snapshot, wanted).await?, ..snapshot })
     }
 
     /// The name of the user that the API server has authenticated.

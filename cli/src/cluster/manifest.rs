@@ -2,17 +2,11 @@
 
 use std::fmt;
 
+use hatrack_schema::Step;
 use serde::de::{Deserializer, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, de};
 use serde_json::{Map, Value};
 use serde_saphyr::Spanned;
-
-/// An element of a path.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Step {
-    Field(String),
-    Element(usize),
-}
 
 /// A YAML document with line numbers.
 #[derive(Debug)]

@@ -40,6 +40,19 @@ pub struct Snapshot {
     pub lacks_umwelts: bool,
 }
 
+/// The records that a snapshot must have. In a cluster with few records, it has all.
+#[derive(Debug, Clone, Copy)]
+pub enum Records<'a> {
+    /// Those on which decisions about the bindings depend.
+    ForDecisions,
+    /// The newest ones of these hats.
+    NewestOf(&'a [String]),
+    /// All of one hat.
+    AllOf(&'a str),
+    /// Those in which one wearer succeeds another.
+    Successions,
+}
+
 /// The current time on the clocks of a `World`.
 pub fn now() -> Moment {
     Moment { wall: clock::now(), steady: EPOCH }

@@ -1,25 +1,22 @@
-//! Enrollment tokens: Kubernetes bootstrap tokens whose groups name a machine and its class.
+//! Enrollment tokens: service accounts or bootstrap tokens, each for one machine and its class.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
 use hatrack_api::cluster_node::Class;
-use hatrack_api::enrollment::{BOOTSTRAP_CLASS_PREFIX, TOKEN_NODE_LABEL, groups};
-use k8s_openapi::api::core::v1::Secret;
+use hatrack_api::enrollment::{
+    BOOTSTRAP_CLASS_PREFIX, BOOTSTRAP_NAMESPACE, BOOTSTRAP_SECRET_PREFIX, TOKEN_NODE_LABEL, TokenAccount, groups,
+};
+use hatrack_api::hat_policy::EnrollmentToken;
+use k8s_openapi::api::core::v1::{Secret, ServiceAccount};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kube::api::ObjectMeta;
 use ring::rand::{SecureRandom, SystemRandom};
 
-/// Namespace of bootstrap tokens.
-pub const NAMESPACE: &str = "kube-system";
-
 /// Type of the Secrets.
 const TYPE: &str = "bootstrap.kubernetes.io/token";
-
-/// Name of a Secret: this prefix and the id of the token.
-const NAME_PREFIX: &str = "bootstrap-token-";
 
 /// Characters of ids and secrets.
 const ALPHABET: &[u8; 36] = b"0123456789abcdefghijklmnopqrstuvwxyz";
@@ -41,6 +38,8 @@ pub struct Token {
     pub created: Option<Timestamp>,
     /// Unlimited if absent.
     pub expires: Option<Timestamp>,
+    /// Name of its service account. Absent for a bootstrap token.
+    pub account: Option<String>,
 }
 
 impl Token {
@@ -50,13 +49,26 @@ impl Token {
         let groups = field("auth-extra-groups").unwrap_or_default();
         let class = groups.split(',').find_map(|group| group.trim().strip_prefix(BOOTSTRAP_CLASS_PREFIX));
         Self {
-            id: name.strip_prefix(NAME_PREFIX).unwrap_or(&name).to_owned(),
+            id: name.strip_prefix(BOOTSTRAP_SECRET_PREFIX).unwrap_or(&name).to_owned(),
             node: secret.labels().get(TOKEN_NODE_LABEL).cloned().unwrap_or_default(),
             class: Class::ALL.into_iter().find(|known| Some(known.as_str()) == class),
             created: secret.creation_timestamp().map(|time| time.0),
             // The API server treats an invalid time as expired.
             expires: field("expiration").map(|time| time.parse().unwrap_or(Timestamp::UNIX_EPOCH)),
+            account: None,
         }
+    }
+
+    /// `None` for another account, such as `default`.
+    pub fn of_account(account: &ServiceAccount) -> Option<Self> {
+        let TokenAccount { node, class, id, expires, .. } = TokenAccount::named(&account.name_any())?;
+        let created = account.creation_timestamp().map(|time| time.0);
+
+        Some(Self { id, node, class: Some(class), created, expires: Some(expires), account: Some(account.name_any()) })
+    }
+
+    pub fn kind(&self) -> EnrollmentToken {
+        if self.account.is_some() { EnrollmentToken::ServiceAccount } else { EnrollmentToken::Bootstrap }
     }
 
     pub fn has_expired(&self, now: Timestamp) -> bool {
@@ -64,7 +76,7 @@ impl Token {
     }
 
     pub fn secret_name(&self) -> String {
-        format!("{NAME_PREFIX}{}", self.id)
+        format!("{BOOTSTRAP_SECRET_PREFIX}{}", self.id)
     }
 }
 
@@ -84,16 +96,30 @@ impl fmt::Debug for NewToken {
 }
 
 impl NewToken {
-    pub fn random(node: &str, class: Class, ttl: Duration, now: Timestamp) -> Result<Self, RandomError> {
+    pub fn random(
+        kind: EnrollmentToken,
+        node: &str,
+        class: Class,
+        ttl: Duration,
+        now: Timestamp,
+    ) -> Result<Self, RandomError> {
         // The API server has whole seconds.
         let whole = Timestamp::from_second(now.as_second()).unwrap_or(now);
         let expires = whole.checked_add(ttl).unwrap_or(Timestamp::MAX);
         let (id, secret) = (random_text(LENGTHS.0)?, random_text(LENGTHS.1)?);
-        let token = Token { id, node: node.to_owned(), class: Some(class), created: Some(now), expires: Some(expires) };
+        let account = (kind != EnrollmentToken::Bootstrap).then(|| TokenAccount::new(node, class, &id, expires).name());
+        let token = Token {
+            id,
+            node: node.to_owned(),
+            class: Some(class),
+            created: Some(now),
+            expires: Some(expires),
+            account,
+        };
         Ok(Self { token, class, secret })
     }
 
-    /// The token as a machine sends it: `<id>.<secret>`.
+    /// A bootstrap token as a machine sends it: `<id>.<secret>`.
     pub fn credential(&self) -> String {
         format!("{}.{}", self.token.id, self.secret)
     }
@@ -113,7 +139,7 @@ impl NewToken {
         Secret {
             metadata: ObjectMeta {
                 name: Some(self.token.secret_name()),
-                namespace: Some(NAMESPACE.to_owned()),
+                namespace: Some(BOOTSTRAP_NAMESPACE.to_owned()),
                 labels: Some(labels),
                 ..ObjectMeta::default()
             },
@@ -150,7 +176,14 @@ mod tests {
     }
 
     fn new() -> NewToken {
-        NewToken::random("phones-1", Class::PhoneOrchestrator, Duration::from_hours(24), now()).unwrap()
+        NewToken::random(
+            EnrollmentToken::Bootstrap,
+            "phones-1",
+            Class::PhoneOrchestrator,
+            Duration::from_hours(24),
+            now(),
+        )
+        .unwrap()
     }
 
     /// The Secret as the API server returns it.

@@ -5,11 +5,13 @@ mod inotify;
 #[cfg(not(target_os = "linux"))]
 mod polling;
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::BoxStream;
+use hatrack_api::HatSwap;
 use hatrack_client::Decoded;
 use kube::Api;
 use kube::runtime::watcher::{self, Event};
@@ -25,6 +27,9 @@ use super::kubernetes;
 
 /// Time after which a folder is read again without an event, because network file systems have no events for changes by other machines.
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Number of records that a watch keeps of its list, at least.
+const NEWEST_RECORDS: usize = 1000;
 
 #[derive(Debug)]
 pub enum Change<K> {
@@ -94,8 +99,23 @@ impl FolderWatch {
 pub struct KubernetesWatch<K> {
     events: BoxStream<'static, watcher::Result<Event<Decoded<K>>>>,
     listed: Vec<K>,
+    /// Drops what is not needed from a list that is being received.
+    prune: fn(&mut Vec<K>),
     unreadable: BTreeMap<String, String>,
     started: bool,
+}
+
+impl KubernetesWatch<HatSwap> {
+    pub fn of_records(api: Api<Decoded<HatSwap>>) -> Self {
+        let prune = |records: &mut Vec<HatSwap>| {
+            if records.len() >= 2 * NEWEST_RECORDS {
+                records.sort_by_key(|record| Reverse(record.spec.occurred_at.0));
+                records.truncate(NEWEST_RECORDS);
+            }
+        };
+
+        Self { prune, ..Self::open(api, None) }
+    }
 }
 
 impl<K: Kind> KubernetesWatch<K> {
@@ -107,7 +127,7 @@ impl<K: Kind> KubernetesWatch<K> {
             None => config,
         };
         let events = watch_api(api, config).default_backoff().boxed();
-        Self { events, listed: Vec::new(), unreadable: BTreeMap::new(), started: false }
+        Self { events, listed: Vec::new(), prune: |_| {}, unreadable: BTreeMap::new(), started: false }
     }
 
     async fn next(&mut self) -> anyhow::Result<Change<K>> {
@@ -133,6 +153,7 @@ impl<K: Kind> KubernetesWatch<K> {
             Event::InitApply(object) => {
                 let object = self.read(object);
                 self.listed.extend(object);
+                (self.prune)(&mut self.listed);
             }
             Event::InitDone => {
                 self.started = true;

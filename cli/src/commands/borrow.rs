@@ -8,6 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
+use hatrack_peers::login::Login;
+use hatrack_peers::protocol::{Call, MAX_CONNECTIONS};
 use hatrack_service::error::{WithHint, reason, refusal};
 use hatrack_tunnel::relay;
 use tokio::net::TcpListener;
@@ -21,8 +23,6 @@ use crate::args::Borrow;
 use crate::errors;
 use crate::exit::Exit;
 use crate::output::Printer;
-use crate::peers::login::Login;
-use crate::peers::protocol::{Call, MAX_CONNECTIONS};
 
 /// How long a new connection waits while the login is made again or the hat moves.
 const PAUSE_LIMIT: Duration = Duration::from_mins(1);
@@ -31,7 +31,8 @@ const RELEASE_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub async fn run(options: &Borrow, printer: &Printer) -> anyhow::Result<Exit> {
     let mut signals = Signals::open()?;
-    let login = Arc::new(Login::new(options, private_folder::create("ssh")?)?);
+    let folder = private_folder::create("ssh")?;
+    let login = Arc::new(Login::new(&options.from, options.host_key, options.key.as_deref(), folder)?);
     let Some(hat) = &options.hat else {
         return tokio::select! {
             listed = offers::list(&login, &options.output, printer) => listed,

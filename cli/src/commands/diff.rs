@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context, anyhow};
 use hatrack_api::Hat;
+use hatrack_compare::{Comparison, Export, Relation, compare};
 use hatrack_service::error::refusal;
 use serde_json::json;
 
@@ -11,10 +12,9 @@ use super::list;
 use crate::args::{Diff, Format, OutputOptions};
 use crate::cluster::Cluster;
 use crate::cluster::kind::Kind;
-use crate::compare::{Comparison, Relation, compare};
 use crate::errors;
 use crate::exit::Exit;
-use crate::export::Export;
+use crate::export;
 use crate::output::{Printer, lines, structured, style, yaml};
 use crate::view::table::{Cell, Column, Table};
 
@@ -37,10 +37,10 @@ async fn diff(options: &Diff, printer: &Printer) -> anyhow::Result<Exit> {
         return Ok(Exit::Success);
     }
     let cluster = Cluster::open(&options.cluster).await?;
-    let ours = Export::of_cluster(&cluster).await?;
+    let ours = export::of_cluster(&cluster).await?;
     let (all, title) = match &theirs {
         Some(theirs) => (compare((&ours, "here"), (theirs, "in the file"), &pairs(options, &ours, theirs)?), "THEIRS"),
-        None => (compare((&Export::of_first_hats()?, "built in"), (&ours, "here"), &[]), "HERE"),
+        None => (compare((&export::of_first_hats()?, "built in"), (&ours, "here"), &[]), "HERE"),
     };
     let is_named = |found: &Comparison| {
         options.hats.iter().any(|(name, _)| found.hat == *name || found.other_name.as_ref() == Some(name))

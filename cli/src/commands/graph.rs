@@ -11,7 +11,7 @@ use super::list;
 use crate::args::{Format, Graph};
 use crate::clock;
 use crate::cluster::Cluster;
-use crate::cluster::snapshot::{self, Snapshot};
+use crate::cluster::snapshot::{self, Records, Snapshot};
 use crate::errors::CommandError;
 use crate::exit::Exit;
 use crate::output::Printer;
@@ -22,7 +22,8 @@ pub async fn run(options: &Graph, printer: &Printer) -> anyhow::Result<Exit> {
     let cluster = Cluster::open(&options.cluster).await?;
     // A picture is for people, and has a title if it is old.
     let wish = Wish { last_known: options.last_known.last_known, format: Format::Table };
-    match reading::read(&cluster, wish, async |cluster: &Cluster| cluster.snapshot().await).await? {
+    let wanted = if options.tree { Records::NewestOf(&[]) } else { Records::Successions };
+    match reading::read(&cluster, wish, async |cluster: &Cluster| cluster.snapshot(wanted).await).await? {
         Answer::Live(snapshot) => {
             printer.data(&text(options, &snapshot, None)?)?;
             Ok(Exit::Success)

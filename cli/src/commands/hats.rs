@@ -10,7 +10,7 @@ use super::list;
 use crate::args::{Format, Hats};
 use crate::clock;
 use crate::cluster::Cluster;
-use crate::cluster::snapshot::{self, Snapshot};
+use crate::cluster::snapshot::{self, Records, Snapshot};
 use crate::exit::Exit;
 use crate::hints::create_first_hats;
 use crate::output::{Printer, lines};
@@ -24,10 +24,11 @@ const SCHEMA: &str = "hatrack.attribution/v1";
 pub async fn run(options: &Hats, printer: &Printer) -> anyhow::Result<Exit> {
     let cluster = Cluster::open(&options.cluster).await?;
     if let (Some(at), [name]) = (options.at, options.names.as_slice()) {
-        return attribute(options, &cluster, &cluster.snapshot().await?, name, at, printer);
+        return attribute(options, &cluster, &cluster.snapshot(Records::AllOf(name)).await?, name, at, printer);
     }
     let wish = Wish { last_known: options.last_known.last_known, format: options.output.output };
-    let snapshot = match reading::read(&cluster, wish, async |cluster: &Cluster| cluster.snapshot().await).await? {
+    let read = async |cluster: &Cluster| cluster.snapshot(Records::NewestOf(&options.names)).await;
+    let snapshot = match reading::read(&cluster, wish, read).await? {
         Answer::Live(snapshot) => snapshot,
         Answer::LastKnown(known, reason) => {
             printer.data(&known.text(|snapshot, seen_at| text(options, snapshot, Some(seen_at), printer.width))?)?;

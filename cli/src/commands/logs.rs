@@ -12,6 +12,7 @@ use super::wear::wait::{BindingWatch, WaitResult};
 use crate::args::Logs;
 use crate::clock;
 use crate::cluster::Cluster;
+use crate::cluster::kubernetes::Kubernetes;
 use crate::errors::{self, CommandError};
 use crate::exit::Exit;
 use crate::output::Printer;
@@ -31,7 +32,7 @@ pub async fn run(options: &Logs, printer: &Printer) -> anyhow::Result<Exit> {
     }
     let uid = match &binding {
         Some(binding) => binding.uid(),
-        None => last_uid(&kubernetes.records().await?, namespace, name),
+        None => last_uid(kubernetes, namespace, name).await?,
     };
     let job = Job::new(kubernetes, Kind::Command, uid.ok_or_else(|| cluster.not_found::<HatBinding>(name))?, printer);
     let mut state = job.look().await?;
@@ -96,9 +97,12 @@ async fn until_begun(cluster: &Cluster, binding: &HatBinding, job: &Job<'_>) -> 
 }
 
 /// The UID of the newest binding that had this name.
-fn last_uid(records: &[HatSwap], namespace: &str, name: &str) -> Option<String> {
-    let bindings =
-        records.iter().filter_map(|record| Some((record.spec.occurred_at.0, record.spec.binding_ref.as_ref()?)));
-    let named = bindings.filter(|(_, binding)| binding.namespace == namespace && binding.name == name);
-    named.max_by_key(|(time, _)| *time).map(|(_, binding)| binding.uid.clone())
+async fn last_uid(kubernetes: &Kubernetes, namespace: &str, name: &str) -> anyhow::Result<Option<String>> {
+    let named = |record: HatSwap| {
+        let binding =
+            record.spec.binding_ref.filter(|binding| binding.namespace == namespace && binding.name == name)?;
+        Some((record.spec.occurred_at.0, binding.uid))
+    };
+
+    Ok(kubernetes.records(named).await?.into_iter().max().map(|(_, uid)| uid))
 }

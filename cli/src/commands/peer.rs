@@ -3,13 +3,13 @@
 mod add;
 mod remove;
 
+use hatrack_peers::{gate, lender};
 use hatrack_service::error::reason;
 
 use super::peers::connect;
-use crate::args::{Peer, PeerGate, PeerVerb};
+use crate::args::{Peer, PeerGate, PeerVerb, ServePeers};
 use crate::exit::{Exit, until_terminated};
 use crate::output::Printer;
-use crate::peers::{gate, lender};
 
 pub async fn run(options: &Peer, printer: &Printer) -> anyhow::Result<Exit> {
     match &options.verb {
@@ -17,7 +17,7 @@ pub async fn run(options: &Peer, printer: &Printer) -> anyhow::Result<Exit> {
         PeerVerb::Remove(options) => remove::run(options, &connect(&options.cluster).await?, printer).await,
         PeerVerb::Serve(options) => {
             options.log.init();
-            let serving = Box::pin(lender::serve(options, connect(&options.cluster).await?));
+            let serving = Box::pin(lender::serve(settings(options), connect(&options.cluster).await?.config));
             until_terminated(async { match serving.await? {} }).await
         }
         // The borrower shows this line within a message of its own.
@@ -28,5 +28,16 @@ pub async fn run(options: &Peer, printer: &Printer) -> anyhow::Result<Exit> {
                 Ok(Exit::No)
             }
         },
+    }
+}
+
+fn settings(options: &ServePeers) -> lender::Settings {
+    lender::Settings {
+        state: options.state.clone(),
+        address: options.address.clone(),
+        listen: options.listen.clone(),
+        profile: options.profile.map(|profile| profile.as_str().to_owned()),
+        node_addresses: options.node_address.iter().cloned().collect(),
+        grace: options.grace,
     }
 }

@@ -2,6 +2,7 @@
 
 use hatrack_api::HatBinding;
 use hatrack_api::peer::NAMESPACE;
+use hatrack_peers::account::Peer;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
@@ -11,7 +12,6 @@ use crate::cluster::kubernetes::Kubernetes;
 use crate::errors::CommandError;
 use crate::exit::Exit;
 use crate::output::{Printer, lines, style};
-use crate::peers::account::Peer;
 use crate::view::bindings;
 use crate::view::table::{Cell, Column, Table};
 

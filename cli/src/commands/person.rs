@@ -5,6 +5,7 @@ mod demotion;
 mod kubeconfig;
 mod list;
 mod manifests;
+mod remains;
 mod remove;
 
 use crate::args::{Person, PersonVerb};

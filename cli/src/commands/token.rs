@@ -4,6 +4,7 @@ mod file;
 
 use hatrack_api::cluster_node::Class;
 use hatrack_api::enrollment::{TokenFile, hash_text};
+use hatrack_api::hat_policy::EnrollmentToken;
 use ring::digest::{SHA256, digest};
 use serde::Serialize;
 
@@ -41,8 +42,13 @@ async fn open(options: &ClusterOptions) -> anyhow::Result<Kubernetes> {
 async fn create(options: &CreateToken, printer: &Printer) -> anyhow::Result<Exit> {
     let cluster = open(&options.cluster).await?;
     let now = clock::now();
-    let new = NewToken::random(&options.name, options.class, options.ttl, now)?;
-    let file = file_of(options, &cluster.address, &new)?;
+    let ca_hashes = ca_hashes(&cluster.address)?;
+    let mut new = NewToken::random(cluster.token_kind().await?, &options.name, options.class, options.ttl, now)?;
+    let server = options.server.clone().unwrap_or_else(|| cluster.address.server.clone());
+    let mut file =
+        TokenFile { name: options.name.clone(), class: options.class, server, ca_hashes, token: new.credential() };
+    file.check()?;
+
     let mut existing = cluster.tokens().await?;
     existing.retain(|token| token.node == options.name);
     if let Some(valid) = existing.iter().find(|token| !token.has_expired(now)).filter(|_| !options.replace) {
@@ -50,19 +56,21 @@ async fn create(options: &CreateToken, printer: &Printer) -> anyhow::Result<Exit
     }
     // Opened first, so that no token is created if the file cannot be written.
     let destination = Destination::open(options.output_file.as_deref())?;
-    if let Err(error) = cluster.create_token(&new).await {
-        destination.discard();
-        return Err(error.into());
-    }
+    file.token = match cluster.create_token(&mut new, options.ttl).await {
+        Ok(token) => token,
+        Err(error) => {
+            destination.discard();
+            return Err(error);
+        }
+    };
     if let Err(error) = destination.write(&toml::to_string(&file)?, printer) {
         cluster.delete_token(&new.token).await?;
         let message = format!("failed to write the token file of {}, and revoked the token", file.name);
         return Err(CommandError::failed(message).caused_by(error).into());
     }
-    if options.replace {
-        for token in &existing {
-            cluster.delete_token(token).await?;
-        }
+    // Kubernetes deletes an expired bootstrap token by itself.
+    for token in existing.iter().filter(|token| options.replace || token.account.is_some()) {
+        cluster.delete_token(token).await?;
     }
     report(&new.token, &file, printer);
     if cluster.withholds_ca().await {
@@ -83,7 +91,7 @@ fn already_exists(token: &Token) -> CommandError {
     )
 }
 
-fn file_of(options: &CreateToken, address: &Address, new: &NewToken) -> anyhow::Result<TokenFile> {
+fn ca_hashes(address: &Address) -> anyhow::Result<Vec<String>> {
     if address.ca_certificates.is_empty() {
         let message = "the kubeconfig has no CA certificate, which the machine needs to verify the API server";
         let hint = "run `kubectl config set-cluster NAME --embed-certs --certificate-authority FILE` to add it; \
@@ -91,20 +99,21 @@ fn file_of(options: &CreateToken, address: &Address, new: &NewToken) -> anyhow::
         return Err(CommandError::failed(message).with_hint(hint).into());
     }
     let hash = |certificate: &Vec<u8>| hash_text(digest(&SHA256, certificate).as_ref());
-    let file = TokenFile {
-        name: options.name.clone(),
-        class: options.class,
-        server: options.server.clone().unwrap_or_else(|| address.server.clone()),
-        ca_hashes: address.ca_certificates.iter().map(hash).collect(),
-        token: new.credential(),
-    };
-    file.check()?;
-    Ok(file)
+    Ok(address.ca_certificates.iter().map(hash).collect())
 }
 
 fn report(token: &Token, file: &TokenFile, printer: &Printer) {
     let (id, name, until) = (&token.id, &token.node, tokens::until(token.expires));
     printer.ok(&format!("created token {id} for {name} ({}), valid {until}; keep the token file secret", file.class));
+    if token.kind() == EnrollmentToken::Bootstrap {
+        let warning =
+            format!("this is a bootstrap token: until {name} has enrolled, its holder can also join k3s as a Node");
+        printer.labelled(style::WARNING.bold(), "warning:", &warning);
+        printer.hint(
+            "once your agents have version 0.2.0, switch to tokens that cannot: \
+             `kubectl patch hatpolicy default --type merge --patch '{\"spec\": {\"enrollmentToken\": \"ServiceAccount\"}}'`",
+        );
+    }
     if tokens::is_loopback(&file.server) {
         printer.note(&format!(
             "{} is a loopback address: use `--server` to set an address that {name} can reach",
@@ -131,6 +140,7 @@ struct TokenOutput {
     #[serde(skip_serializing_if = "Option::is_none")]
     expires: Option<String>,
     ended: bool,
+    kind: EnrollmentToken,
 }
 
 async fn list(options: &ListTokens, printer: &Printer) -> anyhow::Result<Exit> {
@@ -143,6 +153,7 @@ async fn list(options: &ListTokens, printer: &Printer) -> anyhow::Result<Exit> {
         made: token.created.map(|time| time.to_string()),
         expires: token.expires.map(|time| time.to_string()),
         ended: token.has_expired(now),
+        kind: token.kind(),
     };
     let output = &options.output;
     let document = Document { schema: SCHEMA, tokens: found.iter().map(output_of).collect() };
@@ -166,6 +177,11 @@ async fn revoke(options: &RevokeToken, printer: &Printer) -> anyhow::Result<Exit
     let mut found = cluster.tokens().await?;
     found.retain(|token| token.node == *name_or_id || token.id == *name_or_id);
     if found.is_empty() {
+        // Scripts revoke a token after the enrollment, when the operator may have done so already.
+        if cluster.has_enrolled(name_or_id).await {
+            printer.ok(&format!("{name_or_id}: the machine has enrolled, and has no token any more"));
+            return Ok(Exit::Success);
+        }
         return Err(NotFound { noun: "token", name: name_or_id.clone(), folder: None }.into());
     }
     for token in &found {

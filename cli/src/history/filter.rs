@@ -2,9 +2,12 @@
 
 use jiff::Timestamp;
 
+use super::sources;
 use crate::args::HistoryFilter;
 use crate::clock;
+use crate::cluster::Cluster;
 use crate::errors::CommandError;
+use crate::people::default_spiffe_id;
 use crate::view::wearer;
 
 impl HistoryFilter {
@@ -18,6 +21,16 @@ impl HistoryFilter {
             }
             _ => Ok(()),
         }
+    }
+
+    /// The same, with a user name replaced by its SPIFFE id, unless that ends in the name.
+    pub(super) async fn resolved(&self, cluster: &Cluster) -> anyhow::Result<Self> {
+        let Some(wanted) = &self.wearer else { return Ok(self.clone()) };
+
+        let mut identities = sources::policy(cluster).await?.into_iter().flat_map(|policy| policy.spec.identities);
+        let id = identities.find(|person| person.user == *wanted).map(|person| person.spiffe_id);
+
+        Ok(Self { wearer: id.filter(|id| !is_wearer(id, wanted)).or(self.wearer.clone()), ..self.clone() })
     }
 
     pub(super) fn includes(&self, time: Timestamp) -> bool {
@@ -36,6 +49,12 @@ impl HistoryFilter {
     }
 }
 
+/// A person who was removed has no identity any more, and is found by the id that `person add` gives.
 fn is_wearer(id: &str, wanted: &str) -> bool {
-    id == wanted || wearer::short(id) == wanted || id.rsplit('/').next() == Some(wanted)
+    let short = wearer::short(id);
+
+    id == wanted
+        || short == wanted
+        || id.rsplit('/').next() == Some(wanted)
+        || short == wearer::short(&default_spiffe_id("", wanted))
 }

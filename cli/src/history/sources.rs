@@ -5,7 +5,8 @@ use std::collections::HashSet;
 use anyhow::Result;
 use hatrack_api::hat_policy::throttle::SWAP_RETENTION_DAYS;
 use hatrack_api::{GROUP, HatPolicy, HatSwap, Proposal};
-use jiff::Timestamp;
+use hatrack_hats::retention;
+use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Event;
 use kube::ResourceExt;
 use serde::Serialize;
@@ -13,7 +14,11 @@ use serde::Serialize;
 use super::records::Record;
 use super::timeline::time_of;
 use crate::clock;
-use crate::cluster::{Cluster, kubernetes};
+use crate::cluster::Cluster;
+use crate::cluster::kubernetes::unless_forbidden;
+
+/// The least that `swapRetentionDays` allows.
+const SHORTEST_RETENTION: SignedDuration = SignedDuration::from_hours(24);
 
 /// How far a source goes back.
 #[derive(Debug, Serialize)]
@@ -27,13 +32,16 @@ pub struct Source {
     pub namespace: Option<String>,
     /// Absent if the source is empty.
     pub oldest: Option<Timestamp>,
+    /// Some from before this time may have been deleted, even if an older one is left.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub complete_since: Option<Timestamp>,
     /// Why there is nothing older.
     pub kept: String,
 }
 
 impl Source {
     fn new(name: &'static str, times: impl Iterator<Item = Timestamp>, kept: impl Into<String>) -> Self {
-        Self { name, is_read: true, namespace: None, oldest: times.min(), kept: kept.into() }
+        Self { name, is_read: true, namespace: None, oldest: times.min(), complete_since: None, kept: kept.into() }
     }
 }
 
@@ -42,13 +50,6 @@ pub struct Existing {
     pub at: Timestamp,
     /// `None` if they may not be listed.
     pub uids: Option<HashSet<String>>,
-}
-
-fn unless_forbidden<T>(answer: Result<T>) -> Result<Option<T>> {
-    match answer {
-        Err(error) if error.downcast_ref().is_some_and(kubernetes::Error::is_forbidden) => Ok(None),
-        answer => answer.map(Some),
-    }
 }
 
 /// The objects of all namespaces, or else those of the user's own, with its name.
@@ -69,16 +70,34 @@ async fn readable<T, Listed: Future<Output = Result<Vec<T>>>>(
 pub async fn all_records(cluster: &Cluster) -> Result<(Vec<Record>, Source)> {
     let records: Vec<Record> = match cluster {
         Cluster::Folder(folder) => folder.list::<HatSwap>()?.into_iter().map(Record::from).collect(),
-        Cluster::Kubernetes(kubernetes) => kubernetes.records_as().await?,
+        Cluster::Kubernetes(kubernetes) => kubernetes.records(|record| Some(record.into())).await?,
     };
-    let kept = match unless_forbidden(cluster.get::<HatPolicy>("default").await)?.flatten() {
+
+    let policy = policy(cluster).await?;
+    let kept = match &policy {
         Some(policy) => {
             format!("they are kept for {} days", policy.spec.swap_retention_days.unwrap_or(SWAP_RETENTION_DAYS))
         }
         None => "they are kept for the policy's swapRetentionDays".to_owned(),
     };
     let source = Source::new("records", records.iter().map(|record| record.time), kept);
-    Ok((records, source))
+    Ok((records, Source { complete_since: complete_since(policy.as_ref(), clock::now()), ..source }))
+}
+
+/// `None` also if the user may not read it.
+pub async fn policy(cluster: &Cluster) -> Result<Option<HatPolicy>> {
+    Ok(unless_forbidden(cluster.get::<HatPolicy>("default").await)?.flatten())
+}
+
+/// The status remembers a shorter retention of the past. An older operator does not write it, so the present one counts too.
+fn complete_since(policy: Option<&HatPolicy>, now: Timestamp) -> Option<Timestamp> {
+    let Some(policy) = policy else { return now.checked_sub(SHORTEST_RETENTION).ok() };
+
+    let horizon = retention::horizon(policy, now);
+    let is_younger = policy.creation_timestamp().is_some_and(|created| created.0 > horizon);
+    let noted = policy.status.as_ref().and_then(|status| status.swaps_complete_since.as_ref()).map(|time| time.0);
+
+    noted.max(Some(horizon).filter(|_| !is_younger))
 }
 
 pub async fn records(cluster: &Cluster) -> Result<(Vec<Record>, Source)> {

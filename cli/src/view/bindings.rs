@@ -5,7 +5,8 @@ use std::cmp::{Ordering, Reverse};
 use anstyle::Style;
 use hatrack_api::HatBinding;
 use hatrack_api::access::AUTHORIZED;
-use hatrack_api::hat_binding::{Cosignature, HatBindingStatus, Phase, condition};
+use hatrack_api::hat_binding::{Cosignature, HatBindingStatus, Phase, VerdictAction, condition};
+use hatrack_hats::supervision::current_verdict;
 use hatrack_service::untrusted::quote;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
@@ -69,17 +70,24 @@ pub fn phase_reason(binding: &HatBinding, now: Timestamp) -> String {
         Phase::Warmup => status
             .and_then(|status| status.warmup_ends_at.as_ref())
             .map_or_else(String::new, |ends| format!("{warmup} {}", age::between(now, ends.0.max(now)))),
-        Phase::Probation => format!("{probation} {}", last_verdict(binding)).trim_end().to_owned(),
-        Phase::Revoked => last_verdict(binding),
+        Phase::Probation => match verdict(binding, VerdictAction::Probation) {
+            Some(verdict) => format!("{probation} {verdict}"),
+            None => format!("{probation}; `hatrack hats {}` shows the verdicts", binding.spec.hat),
+        },
+        Phase::Revoked => verdict(binding, VerdictAction::Revoke).unwrap_or_default(),
         Phase::Active | Phase::Expired | Phase::Released => String::new(),
     }
 }
 
-/// `by farm/lead: harmful`.
-fn last_verdict(binding: &HatBinding) -> String {
-    let Some(verdict) = binding.spec.verdicts.iter().max_by_key(|verdict| verdict.at.0) else { return String::new() };
-    let reason = verdict.reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
-    format!("by {}{reason}", wearer::short(&verdict.by))
+/// `by farm/lead: harmful`, if the binding has such a verdict.
+fn verdict(binding: &HatBinding, action: VerdictAction) -> Option<String> {
+    let verdict = current_verdict(binding, Timestamp::MAX).with(action)?;
+
+    Some(verdict_words(&verdict.by, verdict.reason.as_deref()))
+}
+
+pub fn verdict_words(by: &str, reason: Option<&str>) -> String {
+    format!("by {}{}", wearer::short(by), reason.map(|reason| format!(": {reason}")).unwrap_or_default())
 }
 
 /// The co-signers with time and evidence: `farm/ann, 3h ago: "reviewed"`.

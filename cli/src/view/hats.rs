@@ -5,9 +5,12 @@ use std::fmt::Write;
 
 use hatrack_api::hat::{Authority, DeviceRequest, Level, Requirements, Skill};
 use hatrack_api::hat_binding::Phase;
+use hatrack_api::hat_binding::VerdictAction;
+use hatrack_api::hat_policy::WearerVerdict;
 use hatrack_api::{Hat, HatBinding};
 use hatrack_hats::throttles::Limits;
 use hatrack_hats::{World, conflicts, new_hats, supervision};
+use hatrack_service::seconds;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 
@@ -174,16 +177,46 @@ pub fn report(hat: &Hat, snapshot: &Snapshot, layout: Layout, now: Timestamp) ->
     let mut records: Vec<_> = snapshot.swaps.iter().filter(|swap| swap.spec.hat == name).cloned().collect();
     records.sort_by_key(|swap| std::cmp::Reverse((swap.spec.occurred_at.0, swap.name_any())));
     records.truncate(MAX_RECORDS);
+    let probations = probations(snapshot, &name, now);
     let mut sections = vec![
         heading(hat, layout),
         section("Worn by", bindings::table(&worn, layout.wide, now), worn.len()),
         section("Waiting", bindings::table(&waiting, layout.wide, now), waiting.len()),
+        section("On probation", probation_table(&probations, now), probations.len()),
         cosigners(worn.iter().chain(&waiting), layout, now),
         section("Latest records", transitions::table(&records, Times::Ago, layout.wide, now), records.len()),
     ];
     sections[0].push_str(&facts(hat, snapshot, layout, now));
     sections.retain(|section| !section.is_empty());
     sections.join("\n")
+}
+
+/// The verdicts by which wearers are on probation with a hat.
+fn probations<'a>(snapshot: &'a Snapshot, hat: &str, now: Timestamp) -> Vec<&'a WearerVerdict> {
+    let verdicts = snapshot.policies.iter().flat_map(|policy| &policy.status).flat_map(|status| &status.verdicts);
+
+    verdicts
+        .filter(|verdict| verdict.hat == hat && verdict.action == VerdictAction::Probation && verdict.at.0 <= now)
+        .collect()
+}
+
+fn probation_table(verdicts: &[&WearerVerdict], now: Timestamp) -> Table {
+    let mut table = Table::new([
+        Column::text("WEARER"),
+        Column::text("BINDING"),
+        Column::text("AGE"),
+        Column::text("VERDICT").cut_to(24),
+    ]);
+
+    for verdict in verdicts {
+        table.row([
+            Cell::plain(wearer::short(&verdict.wearer)),
+            Cell::plain(format!("{} -n {}", verdict.binding_ref.name, verdict.binding_ref.namespace)),
+            Cell::plain(age::between(verdict.at.0, now)),
+            Cell::plain(bindings::verdict_words(&verdict.by, verdict.reason.as_deref())),
+        ]);
+    }
+    table
 }
 
 /// The co-signers of all bindings.
@@ -315,32 +348,4 @@ fn needs(requirements: Option<&Requirements>) -> Vec<String> {
     };
     let node = requirements.node.iter().map(|expression| format!("a node with `{expression}`"));
     node.chain(requirements.devices.iter().map(device)).collect()
-}
-
-/// The numbers of devices by class: `2 gpu, 1 phone`. `None` if there are none.
-pub fn devices(requirements: &Requirements) -> Option<String> {
-    let mut counts: BTreeMap<&str, i64> = BTreeMap::new();
-    for request in &requirements.devices {
-        *counts.entry(request.class.as_str()).or_default() += request.count.unwrap_or(1);
-    }
-    counts.iter().map(|(class, count)| format!("{count} {class}")).reduce(|all, next| format!("{all}, {next}"))
-}
-
-/// A duration in the largest exact unit.
-pub fn seconds(seconds: i64) -> String {
-    let units: BTreeMap<i64, char> = [(86_400, 'd'), (3600, 'h'), (60, 'm')].into();
-    let whole = units.iter().rev().find(|(unit, _)| seconds > 0 && seconds % **unit == 0);
-    whole.map_or_else(|| format!("{seconds}s"), |(unit, letter)| format!("{}{letter}", seconds / unit))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn durations_are_formatted_in_the_largest_exact_unit() {
-        for (length, words) in [(0, "0s"), (90, "90s"), (60, "1m"), (5400, "90m"), (28_800, "8h"), (172_800, "2d")] {
-            assert_eq!(seconds(length), words);
-        }
-    }
 }

@@ -83,16 +83,23 @@ pub fn usage_notes(usage: &Usage) -> Vec<String> {
     let nothing = usage.sums.is_empty().then(|| "no hat that matches is known to have been worn".to_owned());
     let incomplete = (usage.incomplete > 0)
         .then(|| format!("bindings that lack a record, and are not counted in full: {}", usage.incomplete));
-    nothing.into_iter().chain(incomplete).chain(usage.sources.iter().map(reach)).collect()
+    let complete_since = usage.sources.iter().filter_map(|source| source.complete_since).max();
+    let collected = complete_since.filter(|_| complete_since > usage.since).map(|time| {
+        let time = local(time, &TimeZone::system());
+        format!("warning: these sums may be too low, because records from before {time} may have been deleted")
+    });
+
+    nothing.into_iter().chain(collected).chain(incomplete).chain(usage.sources.iter().map(reach)).collect()
 }
 
 fn reach(source: &Source) -> String {
     let Source { name, kept, .. } = source;
     let only = source.namespace.as_ref().map(|name| format!(" in `{}`, as you may not list all", clean(name)));
     let only = only.unwrap_or_default();
-    match source.oldest {
+    match (source.complete_since, source.oldest) {
         _ if !source.is_read => format!("{name}: unknown, as you may not list them"),
-        Some(oldest) => format!("{name}{only}: since {}; {kept}", local(oldest, &TimeZone::system())),
-        None => format!("{name}{only}: none; {kept}"),
+        (Some(time), _) => format!("{name}{only}: complete since {}; {kept}", local(time, &TimeZone::system())),
+        (None, Some(oldest)) => format!("{name}{only}: since {}; {kept}", local(oldest, &TimeZone::system())),
+        (None, None) => format!("{name}{only}: none; {kept}"),
     }
 }

@@ -91,3 +91,17 @@ pub fn sentence(identity: &PersonIdentity, permissions: &Permissions) -> String 
 fn joined(names: &BTreeSet<String>, separator: &str) -> String {
     names.iter().map(String::as_str).collect::<Vec<_>>().join(separator)
 }
+
+/// `the certificate of bob expires in 13d, at 2026-01-31T12:00:00Z`.
+pub fn expiry(user: &str, expires: Timestamp, now: Timestamp) -> String {
+    if expires <= now {
+        format!("the certificate of {user} expired at {expires}")
+    } else {
+        format!("the certificate of {user} expires in {}, at {expires}", age::between(now, expires))
+    }
+}
+
+/// The command that gives a person a new certificate.
+pub fn renewal(user: &str) -> String {
+    format!("hatrack person add {} --write-kubeconfig NEW-FILE", shlex::try_quote(user).unwrap_or_default())
+}

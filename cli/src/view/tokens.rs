@@ -71,7 +71,14 @@ mod tests {
 
     fn token(node: &str, id: &str, expires: Option<&str>) -> Token {
         let created = Some(at("2026-01-31T10:00:00Z"));
-        Token { id: id.to_owned(), node: node.to_owned(), class: None, created, expires: expires.map(at) }
+        Token {
+            id: id.to_owned(),
+            node: node.to_owned(),
+            class: None,
+            created,
+            expires: expires.map(at),
+            account: None,
+        }
     }
 
     #[test]

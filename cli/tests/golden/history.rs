@@ -49,6 +49,14 @@ fn the_timeline_and_the_sums_follow_the_filters() {
     assert_golden!("history", session);
 }
 
+#[test]
+fn a_period_whose_records_were_deleted_is_not_shown_as_complete() {
+    let mut session = lab();
+    session.advance("9600h").run("schedule");
+    session.run("history --usage --since 2026-01-01 --until 2026-03-01").run("history --usage --since 30d");
+    assert_golden!("history-collected", session);
+}
+
 #[tokio::test]
 async fn mcp_reads_it_without_the_right_to_write() {
     let session = lab();

@@ -1,11 +1,12 @@
 //! Enrollment of machines: names, labels and annotations of certificate requests, and the token file.
 //!
-//! A token is a Kubernetes bootstrap token (`bootstrap.kubernetes.io/token`). Its groups name the machine and its class. The API server
-//! writes these groups into each certificate request, so the requester cannot forge them.
+//! A token belongs to a service account whose name has the machine and its class ([`TokenAccount`]), or is a Kubernetes bootstrap token whose
+//! groups have them. The API server writes name and groups into each certificate request, so the requester cannot forge them.
 
 use std::fmt;
 use std::time::Duration;
 
+use k8s_openapi::jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster_node::{Class, check_name};
@@ -23,7 +24,22 @@ pub const MIN_LIFETIME: Duration = Duration::from_mins(10);
 #[deprecated(note = "use `MIN_LIFETIME`")]
 pub const SHORTEST_LIFE: Duration = MIN_LIFETIME;
 
-/// Group of all machine tokens. It may create and watch certificate requests (`k8s/rbac/enrollment.yaml`).
+/// Namespace of the service accounts of tokens. They may create and watch certificate requests (`k8s/rbac/enrollment.yaml`).
+pub const NAMESPACE: &str = "society-enrollment";
+
+/// Group of these service accounts.
+pub const ACCOUNT_GROUP: &str = "system:serviceaccounts:society-enrollment";
+
+/// Namespace of the Secrets of bootstrap tokens.
+pub const BOOTSTRAP_NAMESPACE: &str = "kube-system";
+
+/// Name of such a Secret: this prefix and the id of the token.
+pub const BOOTSTRAP_SECRET_PREFIX: &str = "bootstrap-token-";
+
+/// User name of a bootstrap token: this prefix and its id.
+pub const BOOTSTRAP_USER_PREFIX: &str = "system:bootstrap:";
+
+/// Group of all bootstrap tokens of machines. It may create and watch certificate requests (`k8s/rbac/enrollment.yaml`).
 pub const BOOTSTRAP_GROUP: &str = "system:bootstrappers:society";
 
 /// Group of a machine's token: this prefix and the name of the ClusterNode.
@@ -44,7 +60,7 @@ pub const HARDWARE_ID_ANNOTATION: &str = "society.zeta.io/hardware-id";
 /// Annotation of a certificate request with the class that the machine is configured for.
 pub const CLASS_ANNOTATION: &str = "society.zeta.io/class";
 
-/// Label of a token's Secret with the name of the ClusterNode.
+/// Label of a token's service account or Secret with the name of the ClusterNode.
 pub const TOKEN_NODE_LABEL: &str = "society.zeta.io/node";
 
 /// Length of a SHA-256 in hexadecimal.
@@ -59,6 +75,46 @@ pub fn groups(name: &str, class: Class) -> [String; 3] {
     ]
 }
 
+/// The service account of a token. Its name is `NODE.CLASS.ID.EXPIRY`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TokenAccount {
+    /// Name of the ClusterNode.
+    pub node: String,
+    /// Class of the machine.
+    pub class: Class,
+    /// Id of the token.
+    pub id: String,
+    /// Kubernetes makes no token for less than ten minutes, so the operator checks this time too.
+    pub expires: Timestamp,
+}
+
+impl TokenAccount {
+    /// The account of a new token.
+    pub fn new(node: &str, class: Class, id: &str, expires: Timestamp) -> Self {
+        Self { node: node.to_owned(), class, id: id.to_owned(), expires }
+    }
+
+    /// Name of the service account.
+    pub fn name(&self) -> String {
+        format!("{}.{}.{}.{}", self.node, self.class, self.id, self.expires.as_second())
+    }
+
+    /// `None` for another account, such as `default`.
+    pub fn named(name: &str) -> Option<Self> {
+        let [node, class, id, expires] = name.split('.').collect::<Vec<_>>().try_into().ok()?;
+        let class = Class::ALL.into_iter().find(|known| known.as_str() == class)?;
+        let expires = Timestamp::from_second(expires.parse().ok()?).ok()?;
+
+        Some(Self::new(node, class, id, expires)).filter(|account| account.name() == name)
+    }
+
+    /// The account with this user name.
+    pub fn of_user(user: &str) -> Option<Self> {
+        Self::named(user.strip_prefix("system:serviceaccount:")?.strip_prefix(NAMESPACE)?.strip_prefix(':')?)
+    }
+}
+
 /// The file that a machine enrolls with, as TOML. It is a secret: anybody who has it can enroll as this machine until the token expires.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
@@ -71,7 +127,7 @@ pub struct TokenFile {
     pub server: String,
     /// `sha256:` and the hexadecimal hash of each CA certificate (DER) of the cluster. The machine trusts no other CA.
     pub ca_hashes: Vec<String>,
-    /// `<id>.<secret>`: 6 and 16 lower-case letters and digits.
+    /// The token of a service account, or a bootstrap token: `<id>.<secret>`, with 6 and 16 lower-case letters and digits.
     pub token: String,
 }
 
@@ -97,8 +153,10 @@ pub enum InvalidToken {
     /// A hash is not `sha256:` and 64 digits.
     #[error("`{0}` in `ca-hashes` must be `sha256:` and {HASH_LENGTH} lower-case hexadecimal digits")]
     Hash(String),
-    /// The token is not `<id>.<secret>`.
-    #[error("`token` must be `<id>.<secret>`, with 6 and 16 lower-case letters and digits")]
+    /// The token has neither of the two forms.
+    #[error(
+        "`token` must be `<id>.<secret>`, with 6 and 16 lower-case letters and digits, or the token of a service account"
+    )]
     Token,
 }
 
@@ -120,6 +178,7 @@ impl TokenFile {
         };
         match self.token.split_once('.') {
             Some((id, secret)) if of_token(id, 6) && of_token(secret, 16) => Ok(()),
+            _ if is_jwt(&self.token) => Ok(()),
             _ => Err(InvalidToken::Token),
         }
     }
@@ -132,6 +191,13 @@ pub fn hash_text(digest: &[u8]) -> String {
         _ = write!(text, "{byte:02x}");
         text
     })
+}
+
+fn is_jwt(text: &str) -> bool {
+    let is_base64 =
+        |part: &str| !part.is_empty() && part.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c));
+
+    text.starts_with("eyJ") && text.split('.').count() == 3 && text.split('.').all(is_base64)
 }
 
 fn is_hash(text: &str) -> bool {
@@ -167,6 +233,33 @@ mod tests {
         }
         for token in ["abcdef", "abcde.0123456789abcdef", "abcdef.0123456789ABCDEF", "abcdef.0123456789abcde"] {
             assert_eq!(TokenFile { token: token.to_owned(), ..file() }.check(), Err(InvalidToken::Token), "{token}");
+        }
+    }
+
+    #[test]
+    fn a_token_of_a_service_account_must_be_whole() {
+        let check = |token: &str| TokenFile { token: token.to_owned(), ..file() }.check();
+
+        assert_eq!(check("eyJh.eyJ-b.c_2"), Ok(()));
+        for token in ["eyJh.eyJb", "eyJh.eyJb.", "eyJh.ey Jb.c", "a.b.c"] {
+            assert_eq!(check(token), Err(InvalidToken::Token), "{token}");
+        }
+    }
+
+    #[test]
+    fn only_an_account_of_the_namespace_with_a_whole_name_is_that_of_a_token() {
+        let of = |rest: &str| TokenAccount::of_user(&format!("system:serviceaccount:{rest}"));
+        let account = TokenAccount::new("pi-1", Class::Worker, "abcdef", Timestamp::from_second(7).unwrap());
+
+        assert_eq!(of("society-enrollment:pi-1.worker.abcdef.7"), Some(account));
+        for other in [
+            "default:pi-1.worker.abcdef.7",
+            "society-enrollment-2:pi-1.worker.abcdef.7",
+            "society-enrollment:default",
+            "society-enrollment:pi-1.king.abcdef.7",
+            "society-enrollment:pi-1.worker.abcdef.07",
+        ] {
+            assert_eq!(of(other), None, "{other}");
         }
     }
 

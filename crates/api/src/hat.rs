@@ -264,6 +264,18 @@ pub struct Requirements {
     pub devices: Vec<DeviceRequest>,
 }
 
+impl Requirements {
+    /// The numbers of devices by class: `2 gpu, 1 phone`. `None` if there are none.
+    pub fn device_counts(&self) -> Option<String> {
+        let mut counts = std::collections::BTreeMap::<&str, i64>::new();
+        for request in &self.devices {
+            *counts.entry(request.class.as_str()).or_default() += request.count.unwrap_or(1);
+        }
+
+        counts.iter().map(|(class, count)| format!("{count} {class}")).reduce(|all, next| format!("{all}, {next}"))
+    }
+}
+
 /// A request for devices of one class.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]

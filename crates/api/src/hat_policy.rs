@@ -5,7 +5,8 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::hat_binding::SPIFFE_ID_PATTERN;
+use crate::hat_binding::{HatBinding, SPIFFE_ID_PATTERN, Verdict, VerdictAction};
+use crate::hat_swap::BindingRef;
 
 /// Name of the only HatPolicy.
 pub const NAME: &str = "default";
@@ -73,6 +74,33 @@ pub struct HatPolicySpec {
     /// The first wearer of a quorum-gated hat. This binding needs no co-signers until the hat has once had its quorum.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bootstrap: Option<Bootstrap>,
+
+    /// The kind of token that `hatrack token create` makes. Defaults to `ServiceAccount`, except in a cluster that is older than this field: see
+    /// `status.enrollmentTokenByDefault`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub enrollment_token: Option<EnrollmentToken>,
+}
+
+/// Kind of the token with which a machine enrolls.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum EnrollmentToken {
+    /// The token of a service account that may only request certificates. It needs an agent of version 0.2.0 or newer.
+    ServiceAccount,
+    /// A bootstrap token of Kubernetes. Every agent can use it, but k3s also accepts it for joining the cluster as a Node.
+    Bootstrap,
+}
+
+impl HatPolicy {
+    /// The kind of new enrollment tokens. Every operator writes a status at once, so a policy without one is that of a new cluster.
+    pub fn enrollment_token(&self) -> EnrollmentToken {
+        let by_default = match &self.status {
+            Some(status) => status.enrollment_token_by_default.unwrap_or(EnrollmentToken::Bootstrap),
+            None => EnrollmentToken::ServiceAccount,
+        };
+
+        self.spec.enrollment_token.unwrap_or(by_default)
+    }
 }
 
 /// Limits of hats and wearers. Absent fields have the values of [`throttle`].
@@ -208,6 +236,23 @@ pub struct HatPolicyStatus {
     /// which means false.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restrict_release_by_default: Option<bool>,
+    /// The value of an absent `spec.enrollmentToken`. The operator sets it in a HatPolicy that has no status yet, so an upgrade leaves it absent,
+    /// which means `Bootstrap`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub enrollment_token_by_default: Option<EnrollmentToken>,
+    /// The verdicts that decide who is on probation, now or later. They are copied from the bindings, and apply after those are deleted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 256))]
+    #[x_kube(merge_strategy = ListMerge::Atomic)]
+    pub verdicts: Vec<WearerVerdict>,
+    /// HatSwaps from before this time may have been deleted. Absent until the first one is older than `swapRetentionDays`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub swaps_complete_since: Option<Time>,
+    /// For each hat, the HatSwaps that a client needs in order to explain and predict decisions. Only present if there are thousands of HatSwaps.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 256))]
+    #[x_kube(merge_strategy = ListMerge::Atomic)]
+    pub swap_index: Option<Vec<SwapsOfHat>>,
     /// Conditions by type.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
@@ -224,4 +269,64 @@ pub struct NewHat {
     pub name: String,
     /// `metadata.creationTimestamp` of the Hat.
     pub created_at: Time,
+}
+
+/// A verdict Probation or Restore, which applies to all bindings of a wearer for a hat.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct WearerVerdict {
+    /// Name of the hat.
+    #[schemars(length(max = 63))]
+    pub hat: String,
+    /// SPIFFE id of the wearer.
+    #[schemars(length(max = 512))]
+    pub wearer: String,
+    /// The HatBinding on which the verdict was given.
+    pub binding_ref: BindingRef,
+    /// SPIFFE id of the supervisor.
+    #[schemars(length(max = 512))]
+    pub by: String,
+    /// Action of the verdict.
+    pub action: VerdictAction,
+    /// Reason that the supervisor has given.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 512))]
+    pub reason: Option<String>,
+    /// Time from which the verdict applies.
+    pub at: Time,
+}
+
+impl WearerVerdict {
+    /// The copy of one of a binding's verdicts.
+    pub fn of(binding: &HatBinding, verdict: &Verdict) -> Self {
+        let metadata = &binding.metadata;
+
+        Self {
+            hat: binding.spec.hat.clone(),
+            wearer: binding.spec.wearer.spiffe_id.clone(),
+            binding_ref: BindingRef {
+                name: metadata.name.clone().unwrap_or_default(),
+                namespace: metadata.namespace.clone().unwrap_or_default(),
+                uid: metadata.uid.clone().unwrap_or_default(),
+            },
+            by: verdict.by.clone(),
+            action: verdict.action,
+            reason: verdict.reason.clone(),
+            at: verdict.at.clone(),
+        }
+    }
+}
+
+/// Names of HatSwaps of one hat.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct SwapsOfHat {
+    /// Name of the hat.
+    #[schemars(length(max = 63))]
+    pub hat: String,
+    /// Its newest HatSwaps, and those on which a cooldown or a succession depends.
+    #[schemars(length(max = 2048), inner(length(max = 253)))]
+    pub names: Vec<String>,
 }

@@ -20,6 +20,7 @@ pub mod health;
 pub mod memory;
 mod patterns;
 pub mod peer;
+pub mod person;
 pub mod pheromone;
 pub mod proposal;
 pub mod quantity;

@@ -21,7 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hatrack_api::hat::{Authority, AuthorityRule};
 use hatrack_api::hat_binding::{HatBindingStatus, Phase};
-use hatrack_api::{GROUP, Hat, HatBinding, SYSTEM_NAMESPACE, build, peer, run};
+use hatrack_api::{GROUP, Hat, HatBinding, SYSTEM_NAMESPACE, build, enrollment, peer, run};
 use k8s_openapi::api::rbac::v1::PolicyRule;
 
 use self::grantee::{Ungranted, grantee};
@@ -80,8 +80,15 @@ const KNOWN_RESOURCES: [(&str, &[&str]); 6] = [
 
 /// Nothing is granted in system namespaces.
 pub fn is_system(namespace: &str) -> bool {
-    [SYSTEM_NAMESPACE, run::NAMESPACE, build::NAMESPACE, build::REGISTRY_NAMESPACE, peer::NAMESPACE]
-        .contains(&namespace)
+    [
+        SYSTEM_NAMESPACE,
+        run::NAMESPACE,
+        build::NAMESPACE,
+        build::REGISTRY_NAMESPACE,
+        peer::NAMESPACE,
+        enrollment::NAMESPACE,
+    ]
+    .contains(&namespace)
         || namespace.starts_with("kube-")
 }
 

@@ -21,7 +21,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hatrack_api::hat::SuccessionPolicy;
-use hatrack_api::hat_binding::{HatBinding, Phase, Verdict, VerdictAction};
+use hatrack_api::hat_binding::{HatBinding, Phase, VerdictAction};
+use hatrack_api::hat_policy::WearerVerdict;
 use hatrack_api::hat_swap::PreviousWearer;
 use hatrack_api::{Hat, HatPolicySpec, HatSpec};
 use jiff::Timestamp;
@@ -33,6 +34,7 @@ use crate::lifecycle::{Cause, complete};
 use crate::moment::Moment;
 use crate::objects::status_of;
 use crate::placement::{Placement, place};
+use crate::probation::Verdicts;
 use crate::record::{record, throttled_name};
 use crate::request::{Limits, Request};
 use crate::throttles::admit;
@@ -308,12 +310,15 @@ impl Decision {
         if let Some(next) = current.next {
             self.wake_at(next);
         }
-        if binding.metadata.deletion_timestamp.is_some() {
-            let was_worn = status_of(binding).phase.is_worn() || status_of(binding).bound_at.is_some();
-            let cause = if was_worn { Cause::Released } else { Cause::Withdrawn };
-            return Some((cause, self.why_deleted(id)));
+
+        // A wearer must not escape the revocation and its cooldown by deleting the binding before the operator has seen either.
+        if let Some(verdict) = current.with(VerdictAction::Revoke) {
+            return Some((Cause::Revoked, text(&WearerVerdict::of(binding, verdict))));
         }
-        current.with(VerdictAction::Revoke).map(|verdict| (Cause::Revoked, text(verdict)))
+
+        let was_worn = status_of(binding).phase.is_worn() || status_of(binding).bound_at.is_some();
+        let cause = if was_worn { Cause::Released } else { Cause::Withdrawn };
+        binding.metadata.deletion_timestamp.is_some().then(|| (cause, self.why_deleted(id)))
     }
 
     fn loss_of_hat(&self, binding: &HatBinding) -> Option<(Cause, String)> {
@@ -333,6 +338,7 @@ impl Decision {
         let is_renewable = status.phase == Phase::Active
             && self.world.policy.is_some()
             && self.world.unreadable_binding(id).is_none()
+            && Verdicts::on_wearer_of(&self.world, binding).probation(self.now.wall).is_none()
             && hat.is_some_and(|hat| {
                 hat.metadata.deletion_timestamp.is_none() && succession::policy(hat) == SuccessionPolicy::Renew
             });
@@ -387,12 +393,19 @@ impl Decision {
         if let Some(why) = self.world.unreadable_binding(id) {
             return matches!(phase, Phase::Warmup | Phase::Active).then(|| (Cause::Probation, why.to_owned()));
         }
-        let current = supervision::current_verdict(binding, self.now.wall);
-        let probation = current.with(VerdictAction::Probation);
-        match (phase, probation) {
+
+        let verdicts = Verdicts::on_wearer_of(&self.world, binding);
+        if let Some(next) = verdicts.next_change(self.now.wall) {
+            self.wake_at(next);
+        }
+
+        match (phase, verdicts.probation(self.now.wall)) {
+            // The policy may have the only copy of the verdict.
+            (Phase::Probation, None) if self.world.policy.is_none() => None,
             (Phase::Warmup | Phase::Active, Some(verdict)) => Some((Cause::Probation, text(verdict))),
             (Phase::Probation, None) if !self.is_warm(binding) || self.may_be_active(id, binding) => {
-                let why = current.verdict.map_or_else(|| "there is no verdict any more".to_owned(), text);
+                let why =
+                    verdicts.current(self.now.wall).map_or_else(|| "there is no verdict any more".to_owned(), text);
                 Some((Cause::Restored, why))
             }
             (Phase::Warmup, None) if self.is_warm(binding) && self.may_be_active(id, binding) => {
@@ -473,7 +486,7 @@ impl Decision {
     }
 }
 
-fn text(verdict: &Verdict) -> String {
+fn text(verdict: &WearerVerdict) -> String {
     match &verdict.reason {
         Some(reason) => format!("{}: {reason}", verdict.by),
         None => format!("by {}", verdict.by),

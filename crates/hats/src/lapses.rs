@@ -11,6 +11,7 @@ use jiff::Timestamp;
 
 use crate::authority::{READING, has_lost_its_users, is_system, is_unlisted, may_have_grants};
 use crate::objects::status_of;
+use crate::probation::Verdicts;
 use crate::record::parse_record_name;
 use crate::supervision::current_verdict;
 use crate::types::{Grant, Listed, Scope, Uid};
@@ -98,7 +99,11 @@ pub fn has_lapsed(world: &World, grant: &Grant, now: Timestamp) -> bool {
 pub fn next_lapse(world: &World, now: Timestamp) -> Option<Timestamp> {
     let worn = world.bindings.values().filter(|binding| status_of(binding).phase.is_worn());
     let times = worn.flat_map(|binding| {
-        [status_of(binding).expires_at.as_ref().map(|time| time.0), current_verdict(binding, now).next]
+        [
+            status_of(binding).expires_at.as_ref().map(|time| time.0),
+            current_verdict(binding, now).next,
+            Verdicts::on_wearer_of(world, binding).next_change(now),
+        ]
     });
     times.flatten().filter(|time| *time > now).min()
 }
@@ -110,7 +115,7 @@ fn is_over(world: &World, id: &Id, binding: &HatBinding, now: Timestamp) -> bool
         || binding.metadata.deletion_timestamp.is_some()
         || status.expires_at.as_ref().is_some_and(|ends| ends.0 <= now)
         || verdict.with(VerdictAction::Revoke).is_some()
-        || (status.phase == Phase::Active && verdict.with(VerdictAction::Probation).is_some())
+        || (status.phase == Phase::Active && Verdicts::on_wearer_of(world, binding).probation(now).is_some())
         || world.unreadable_binding(id).is_some()
         || has_lost_its_users(world, binding)
 }

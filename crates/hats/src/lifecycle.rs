@@ -43,7 +43,7 @@ pub enum Cause {
     ///
     /// Remedy: none.
     Renewed,
-    /// The verdict `Probation` of a supervisor, or a binding that cannot be read.
+    /// The verdict `Probation` of a supervisor on any binding of the wearer for the hat, or a binding that cannot be read.
     ///
     /// Remedy: a supervisor runs `hatrack verdict NAME restore`. Mend a binding that cannot be read.
     Probation,
@@ -215,6 +215,18 @@ pub fn complete(status: HatBindingStatus, number: i64, record: &HatSwapSpec) -> 
 /// The cause that a record names; `None` if its reason is unknown to this version.
 pub(crate) fn cause(record: &HatSwapSpec) -> Option<Cause> {
     record.reason.as_deref().and_then(Cause::named)
+}
+
+pub(crate) fn starts_a_cooldown(record: &HatSwapSpec) -> bool {
+    record.event == SwapEvent::SwapOff && !cause(record).is_some_and(Cause::is_no_fault_of_the_wearer)
+}
+
+pub(crate) fn ends_a_term(record: &HatSwapSpec) -> bool {
+    record.event == SwapEvent::SwapOff && cause(record) == Some(Cause::TermEnded)
+}
+
+pub(crate) fn ends_a_warmup(record: &HatSwapSpec) -> bool {
+    cause(record) == Some(Cause::Withdrawn) && record.outcome.as_ref().is_some_and(|end| end.bound_at.is_some())
 }
 
 /// The part of a status that is stored in the record.

@@ -5,18 +5,18 @@
 //!   anyway does not end the term.
 //! * `None`: requests that were created before a term ended are not admitted after it.
 
+use hatrack_api::Hat;
 use hatrack_api::hat::SuccessionPolicy;
-use hatrack_api::hat_swap::{PreviousWearer, SwapEvent};
-use hatrack_api::{Hat, HatSwap};
+use hatrack_api::hat_swap::PreviousWearer;
 
-use crate::lifecycle::{Cause, cause};
+use crate::lifecycle::{Cause, cause, ends_a_term};
 use crate::objects::created;
 use crate::request::Request;
 use crate::types::{Held, Rule};
 use crate::world::World;
 
 /// How many of a hat's records are searched for a predecessor.
-const LOOK_BACK: usize = 256;
+pub(crate) const LOOK_BACK: usize = 256;
 
 pub fn policy(hat: &Hat) -> SuccessionPolicy {
     hat.spec.succession.as_ref().map(|succession| succession.policy).unwrap_or_default()
@@ -27,7 +27,7 @@ pub(crate) fn may_follow(request: &Request<'_>) -> Result<(), Held> {
         return Ok(());
     }
     let requested = created(&request.binding.metadata);
-    let ended = request.world.records.of_hat(&request.binding.spec.hat).find(|swap| ends_a_term(swap));
+    let ended = request.world.records.of_hat(&request.binding.spec.hat).find(|swap| ends_a_term(&swap.spec));
     match ended.filter(|swap| swap.spec.occurred_at.0 >= requested) {
         None => Ok(()),
         Some(swap) => {
@@ -38,10 +38,6 @@ pub(crate) fn may_follow(request: &Request<'_>) -> Result<(), Held> {
             Err(Held::new(Rule::Succession, message))
         }
     }
-}
-
-fn ends_a_term(swap: &HatSwap) -> bool {
-    swap.spec.event == SwapEvent::SwapOff && cause(&swap.spec) == Some(Cause::TermEnded)
 }
 
 /// The wearer whose place a request takes: the last one whose term ended and who has no successor yet. Only hats with `maxWearers` have places.

@@ -4,6 +4,8 @@
 //!
 //! A verdict takes effect at its `at`, which may be in the future. `Revoke` is final. Otherwise the latest verdict counts; of equal times, the last
 //! in the list. A wearer's verdicts on itself are ignored. Admission policies check that `by` is the writer and may `supervise`.
+//!
+//! Whether a wearer is on [probation](crate::probation) also depends on its other bindings.
 
 use std::collections::BTreeSet;
 
@@ -95,7 +97,7 @@ impl<'a> CurrentVerdict<'a> {
 #[deprecated(note = "use `CurrentVerdict`")]
 pub type Standing<'a> = CurrentVerdict<'a>;
 
-/// The verdict in effect on a binding at a time.
+/// The verdict in effect at a time, of those that were given on this binding.
 pub fn current_verdict(binding: &HatBinding, now: Timestamp) -> CurrentVerdict<'_> {
     let others = binding.spec.verdicts.iter().filter(|verdict| verdict.by != binding.spec.wearer.spiffe_id);
     let (past, future): (Vec<&Verdict>, Vec<&Verdict>) = others.partition(|verdict| verdict.at.0 <= now);
@@ -110,15 +112,4 @@ pub fn current_verdict(binding: &HatBinding, now: Timestamp) -> CurrentVerdict<'
 #[deprecated(note = "use `current_verdict`")]
 pub fn standing(binding: &HatBinding, now: Timestamp) -> CurrentVerdict<'_> {
     current_verdict(binding, now)
-}
-
-pub(crate) fn no_probation(request: &Request<'_>) -> Result<(), Held> {
-    if let Some(why) = request.world.unreadable_binding(request.id) {
-        return Err(Held::new(Rule::Verdict, why));
-    }
-    let current = current_verdict(request.binding, request.now);
-    let Some(verdict) = current.with(VerdictAction::Probation) else { return Ok(()) };
-    let why = verdict.reason.as_deref().map(|reason| format!(" ({reason})")).unwrap_or_default();
-    let message = format!("{} put it on probation{why}: it waits for the verdict Restore", verdict.by);
-    Err(Held { rule: Rule::Verdict, message, until: current.next })
 }

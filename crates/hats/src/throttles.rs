@@ -6,16 +6,15 @@
 
 use hatrack_api::HatPolicySpec;
 use hatrack_api::hat_policy::throttle as default;
-use hatrack_api::hat_swap::SwapEvent;
 use jiff::Timestamp;
 
-use crate::lifecycle::{Cause, cause};
+use crate::lifecycle::starts_a_cooldown;
 use crate::moment::seconds_after;
 use crate::objects::{created, status_of};
 pub use crate::request::Limits;
 use crate::request::Request;
 pub use crate::types::{Held, Rule, Rules};
-use crate::{conflicts, new_hats, quorum, succession, supervision, umwelts};
+use crate::{conflicts, new_hats, probation, quorum, succession, supervision, umwelts};
 
 /// Fails with the reason if the rule holds the request.
 type Check = fn(&Request<'_>) -> Result<(), Held>;
@@ -24,7 +23,7 @@ const ADMISSION: [(Rule, Check); 10] = [
     (Rule::Identity, identity),
     (Rule::Succession, succession::may_follow),
     (Rule::SupervisorCycle, supervision::no_cycle),
-    (Rule::Verdict, supervision::no_probation),
+    (Rule::Verdict, probation::none_applies),
     (Rule::Conflict, conflicts::none_worn),
     (Rule::MaxBindings, max_bindings),
     (Rule::Quorum, quorum::met),
@@ -128,12 +127,9 @@ fn cooldown(request: &Request<'_>) -> Result<(), Held> {
 
 fn last_off(request: &Request<'_>) -> Option<Timestamp> {
     let hat = &request.binding.spec.hat;
-    let offs = request.world.records.of_wearer(request.wearer()).filter(|swap| {
-        swap.spec.hat == *hat
-            && swap.spec.event == SwapEvent::SwapOff
-            && !cause(&swap.spec).is_some_and(Cause::is_no_fault_of_the_wearer)
-    });
-    offs.map(|swap| swap.spec.occurred_at.0).next()
+    let records = request.world.records.of_wearer(request.wearer());
+    let mut offs = records.filter(|swap| swap.spec.hat == *hat && starts_a_cooldown(&swap.spec));
+    offs.next().map(|swap| swap.spec.occurred_at.0)
 }
 
 fn max_wearers(request: &Request<'_>) -> Result<(), Held> {

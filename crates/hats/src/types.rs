@@ -106,7 +106,7 @@ pub enum Rule {
     ///
     /// Remedy: correct `spec.supervises`. `hatrack hats HAT` shows the cycle.
     SupervisorCycle,
-    /// No supervisor has put the request on probation, and the binding with its verdicts can be read.
+    /// The wearer is not on probation with the hat, and the binding with its verdicts can be read.
     ///
     /// Remedy: a supervisor runs `hatrack verdict NAME restore`.
     Verdict,

@@ -6,7 +6,7 @@ use hatrack_api::HatBinding;
 use hatrack_api::hat_binding::Phase;
 use hatrack_api::hat_swap::HatSwapSpec;
 
-use crate::lifecycle::{Cause, cause};
+use crate::lifecycle::ends_a_warmup;
 use crate::moment::seconds_after;
 use crate::objects::status_of;
 use crate::request::Limits;
@@ -28,7 +28,7 @@ pub(crate) fn is_unused(world: &World, id: &Id, binding: &HatBinding, limits: Li
         && !world.records.of_wearer(&binding.spec.wearer.spiffe_id).any(|swap| precedes(&swap.spec))
 }
 
-const fn is_before_use(phase: Phase) -> bool {
+pub(crate) const fn is_before_use(phase: Phase) -> bool {
     matches!(phase, Phase::Pending | Phase::Warmup)
 }
 
@@ -36,8 +36,4 @@ const fn is_before_use(phase: Phase) -> bool {
 fn has_only_warmed_up(world: &World, id: &Id, transitions: i64) -> bool {
     let phases = world.records.after(id, 0).filter_map(|(_, swap)| Some(swap.spec.outcome.as_ref()?.phase));
     i64::try_from(phases.take_while(|phase| is_before_use(*phase)).count()) == Ok(transitions)
-}
-
-fn ends_a_warmup(record: &HatSwapSpec) -> bool {
-    cause(record) == Some(Cause::Withdrawn) && record.outcome.as_ref().is_some_and(|end| end.bound_at.is_some())
 }

@@ -42,7 +42,7 @@ pub use self::node::{GPU_ALLOCATOR_LABEL, LeaseView, NodeView};
 use self::node_index::NodeIndex;
 pub(crate) use self::records::RecordName;
 use self::records::Records;
-pub use self::records::Tally;
+pub use self::records::{Evicted, Tally};
 use self::small_multimap::SmallMultimap;
 pub use self::unreadable::ObjectKey;
 pub use self::work_queue::Outlook;
@@ -81,6 +81,8 @@ pub struct World {
     pub(crate) live_of_hat: OrdMap<Name, OrdSet<Id>>,
     /// Bindings that have not ended, by wearer.
     live_of_wearer: SmallMultimap<Id>,
+    /// Bindings with verdicts, by wearer.
+    judged: SmallMultimap<Id>,
     /// The wearers of each hat that is worn.
     pub(crate) wearers: OrdMap<Name, HatWearers>,
     pub(crate) node_index: NodeIndex,
@@ -127,9 +129,7 @@ impl World {
         for (name, node) in &self.nodes {
             world.put_node(name.clone(), (**node).clone().without_bindings());
         }
-        for swap in self.records.shared() {
-            world.records.insert(Arc::clone(swap));
-        }
+        world.records = self.records.rebuilt();
         for (id, binding) in &self.bindings {
             world.put_binding(id, (**binding).clone(), Duration::ZERO);
         }
@@ -196,6 +196,11 @@ impl World {
         self.records.stored_after(version)
     }
 
+    /// The records that are in the cluster, but no longer in this world; `None` if it has all. See [`RecordCache`](crate::record_cache::RecordCache).
+    pub fn evicted_swaps(&self) -> Option<Evicted> {
+        self.records.evicted()
+    }
+
     pub fn swap(&self, name: &str) -> Option<&HatSwap> {
         self.records.get(name)
     }
@@ -248,6 +253,16 @@ impl World {
     /// The bindings of a wearer that have not ended.
     pub(crate) fn live_of(&self, wearer: &str) -> impl Iterator<Item = &Id> {
         self.live_of_wearer.get(wearer).into_iter().flat_map(|live| live.iter())
+    }
+
+    /// The bindings that have verdicts.
+    pub(crate) fn judged(&self) -> impl Iterator<Item = &HatBinding> {
+        self.judged.values().filter_map(|id| self.bound(id))
+    }
+
+    /// Those of one wearer.
+    pub(crate) fn judged_of(&self, wearer: &str) -> impl Iterator<Item = &HatBinding> {
+        self.judged.get(wearer).into_iter().flat_map(|ids| ids.iter()).filter_map(|id| self.bound(id))
     }
 
     /// Every stay of a hat in the kept records, by start.

@@ -17,4 +17,4 @@ pub mod untrusted;
 
 #[allow(deprecated, reason = "released names")]
 pub use deprecated::{manager, pages};
-pub use period::Period;
+pub use period::{Period, seconds};

@@ -1,4 +1,4 @@
-//! Durations in configuration files.
+//! Durations in configuration files and in messages.
 
 use std::fmt;
 use std::str::FromStr;
@@ -61,9 +61,24 @@ impl FromStr for Period {
     }
 }
 
+/// A number of seconds in the largest exact unit: `90m`.
+pub fn seconds(seconds: i64) -> String {
+    let units = [(86_400, 'd'), (3600, 'h'), (60, 'm')];
+    let whole = units.into_iter().find(|(unit, _)| seconds > 0 && seconds % unit == 0);
+
+    whole.map_or_else(|| format!("{seconds}s"), |(unit, letter)| format!("{}{letter}", seconds / unit))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn durations_are_formatted_in_the_largest_exact_unit() {
+        for (length, words) in [(0, "0s"), (90, "90s"), (60, "1m"), (5400, "90m"), (28_800, "8h"), (172_800, "2d")] {
+            assert_eq!(seconds(length), words);
+        }
+    }
 
     #[test]
     fn period_keeps_its_text() {

@@ -16,7 +16,7 @@ use hatrack_api::{HAT_LABEL, Hat, HatBinding, HatPolicy, HatSwap, SYSTEM_NAMESPA
 use hatrack_client::Decoded;
 use hatrack_hats::authority::{Grant, Grantee, Scope};
 use hatrack_hats::lapses::has_lapsed;
-use hatrack_hats::{Action, World};
+use hatrack_hats::{Action, World, probation};
 use hatrack_service::clock::since_boot;
 use jiff::Timestamp;
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, Role, RoleBinding};
@@ -52,7 +52,7 @@ pub struct Actor {
 /// The result of an action without an error.
 pub enum Done {
     Done,
-    /// The action grants authority, and the operator's fence does not work or the authority has lapsed.
+    /// The action grants authority, and the operator's fence does not work or the authority has lapsed. Or it would lose a verdict.
     Withheld,
 }
 
@@ -123,6 +123,10 @@ impl Actor {
                     }
                     written => written?,
                 }
+            }
+            // The write of the policy's status, which was to copy the verdict, may have been skipped.
+            Action::Unfinalize { binding } if probation::depends_on(&self.state().world, binding, Timestamp::now()) => {
+                return Ok(Done::Withheld);
             }
             Action::Unfinalize { binding } => self.unfinalize(action, binding).await?,
             Action::Delete { binding } => self.delete(action, binding).await?,

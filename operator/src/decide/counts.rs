@@ -41,10 +41,14 @@ fn changes_only_counts(action: &Action, world: &World) -> bool {
             .hat(hat)
             .and_then(|hat| hat.status.as_ref())
             .is_some_and(|known| known.conditions == status.conditions),
-        Action::SetPolicyStatus { status } => world
-            .policy()
-            .and_then(|policy| policy.status.as_ref())
-            .is_some_and(|known| known.new_hats == status.new_hats && known.bootstrapped == status.bootstrapped),
+        Action::SetPolicyStatus { status } => {
+            world.policy().and_then(|policy| policy.status.as_ref()).is_some_and(|known| {
+                known.new_hats == status.new_hats
+                    && known.bootstrapped == status.bootstrapped
+                    && known.verdicts == status.verdicts
+                    && known.swaps_complete_since == status.swaps_complete_since
+            })
+        }
         _ => false,
     }
 }

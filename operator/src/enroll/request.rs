@@ -3,7 +3,7 @@
 //! The signer copies the subject and the alternative names of the document into the certificate, so every attribute is read. The API server has
 //! already checked that the document is signed with its own key.
 
-use hatrack_api::enrollment::{BOOTSTRAP_GROUP, CLASS_ANNOTATION, HARDWARE_ID_ANNOTATION, SIGNER};
+use hatrack_api::enrollment::{ACCOUNT_GROUP, BOOTSTRAP_GROUP, CLASS_ANNOTATION, HARDWARE_ID_ANNOTATION, SIGNER};
 use hatrack_api::{NODE_GROUP, NODE_USER_PREFIX};
 use hatrack_client::Decoded;
 use hatrack_service::untrusted::clean_to;
@@ -177,7 +177,7 @@ impl Request {
         let document = Document::parse(&object.spec.request.0);
         let groups = object.spec.groups.as_deref().unwrap_or_default();
         let is_relevant = document.as_ref().is_ok_and(Document::is_for_a_node)
-            || groups.iter().any(|group| group == BOOTSTRAP_GROUP || group == NODE_GROUP);
+            || groups.iter().any(|group| [ACCOUNT_GROUP, BOOTSTRAP_GROUP, NODE_GROUP].contains(&group.as_str()));
         is_relevant.then_some(Self { object, document, is_whole: true })
     }
 

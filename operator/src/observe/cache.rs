@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hatrack_api::{ClusterNode, Hat, HatBinding, HatPolicy, HatSwap};
+use hatrack_hats::record_cache::RecordCache;
 use hatrack_hats::world::ObjectKey;
 use hatrack_hats::{Listed, Periods, World};
 use k8s_openapi::api::rbac::v1::{ClusterRoleBinding, RoleBinding};
@@ -21,6 +22,8 @@ pub struct ClusterState {
     pub world: World,
     /// Roles and role bindings, from which the grants in `world` are assembled.
     pub grant_parts: GrantParts,
+    /// Evicts the records from `world` that no decision needs.
+    pub(super) record_cache: RecordCache,
     /// Counts the changes that may affect a decision, without those that the operator made itself.
     pub revision: u64,
     /// Counts the requests to list everything again. Lists that were requested before are ignored.

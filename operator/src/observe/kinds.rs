@@ -14,9 +14,11 @@ use hatrack_hats::world::ObjectKey;
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, Role, RoleBinding};
 use kube::Resource;
 use kube::core::ObjectMeta;
+use kube::runtime::watcher::Event;
 
 use super::cache::{Cache, ClusterState};
 use super::grants;
+use crate::clock;
 
 /// The names of all watched kinds in messages.
 pub const KINDS: [&str; 12] = [
@@ -37,6 +39,25 @@ pub const KINDS: [&str; 12] = [
 /// Kinds that a cluster lacks if its manifests are older than the operator, by their plural names.
 pub const AGENTS: &str = "agents";
 pub const UMWELTS: &str = "umwelts";
+
+/// What a list and its watch bring.
+pub enum Delivery<'a, K> {
+    ListBegins,
+    Object(&'a K),
+    Deletion(&'a K),
+    ListEnds,
+}
+
+impl<'a, K> From<&'a Event<K>> for Delivery<'a, K> {
+    fn from(event: &'a Event<K>) -> Self {
+        match event {
+            Event::Init => Self::ListBegins,
+            Event::InitApply(object) | Event::Apply(object) => Self::Object(object),
+            Event::Delete(object) => Self::Deletion(object),
+            Event::InitDone => Self::ListEnds,
+        }
+    }
+}
 
 /// A kind that is cached.
 pub trait Cached: Resource + Sized {
@@ -83,6 +104,11 @@ pub trait Cached: Resource + Sized {
 
     /// The cached objects with their `resourceVersion`: 0 if it is unknown, [`GONE`] for objects that can never be listed again.
     fn cached_versions(state: &ClusterState) -> BTreeMap<String, u64>;
+
+    /// Called before an event of the list or the watch is stored. Returns whether that may affect a decision.
+    fn expect(_: Delivery<'_, Self>, _: &mut ClusterState) -> bool {
+        false
+    }
 
     /// The watch did not work for this long.
     fn was_unwatched(_: &mut ClusterState, _: Duration, _: Duration) {}
@@ -206,6 +232,19 @@ impl Cached for HatSwap {
     fn object_key(metadata: &ObjectMeta) -> Option<ObjectKey> {
         let hat = metadata.labels.as_ref().and_then(|labels| labels.get(HAT_LABEL)).cloned().unwrap_or_default();
         Some(ObjectKey::Record { name: Self::key_of(metadata), hat })
+    }
+
+    fn expect(delivery: Delivery<'_, Self>, state: &mut ClusterState) -> bool {
+        let listed = state.listed_kinds();
+        let ClusterState { record_cache, world, .. } = state;
+
+        match delivery {
+            Delivery::ListBegins => record_cache.list_begins(world),
+            Delivery::Object(swap) => record_cache.arrives(world, swap, listed, clock::now()),
+            Delivery::Deletion(swap) => return record_cache.deleted(world, swap),
+            Delivery::ListEnds => return record_cache.list_ends(world),
+        }
+        false
     }
 
     fn observe(self, state: &mut ClusterState, _: Duration) -> bool {

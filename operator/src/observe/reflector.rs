@@ -1,6 +1,6 @@
 //! Lists and watches one kind, and updates the cache.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -183,6 +183,7 @@ impl Reflector {
                 state.versions.insert(K::KIND, version);
             }
             let had_error = !matches!(event, Event::Init) && state.errors.remove(K::KIND).is_some();
+            let has_changed = K::expect((&event).into(), state);
             let is_relevant = match event {
                 Event::Init => {
                     let (before, generation) = (K::cached_versions(state), state.generation);
@@ -190,21 +191,20 @@ impl Reflector {
                     false
                 }
                 Event::InitApply(object) => {
-                    list.listed.insert(object.key());
+                    list.before.remove(&object.key());
                     object.observe(state, now)
                 }
                 // A newer list was requested.
                 Event::InitDone if list.generation != state.generation => false,
                 Event::InitDone => {
-                    let gone = list.before.keys().filter(|key| !list.listed.contains(*key));
-                    let forgotten = gone.filter(|key| K::forget(state, key)).count();
+                    let forgotten = list.before.keys().filter(|key| K::forget(state, key)).count();
                     *list = PendingList::default();
                     state.set_listed(K::KIND, None) || forgotten > 0
                 }
                 Event::Apply(object) => object.observe(state, now),
                 Event::Delete(object) => K::forget(state, &object.key()),
             };
-            is_relevant || had_error
+            is_relevant || had_error || has_changed
         });
         if let Some(version) = reached {
             K::watch_reached(&self.cache, version);
@@ -222,9 +222,8 @@ struct Contact {
 /// A list that is being received.
 #[derive(Default)]
 struct PendingList {
-    /// Objects that were cached when the list was requested, with their versions.
+    /// Objects that were cached when the list was requested and that it has not brought yet, with their versions.
     before: BTreeMap<String, u64>,
-    listed: BTreeSet<String>,
     newest: u64,
     /// [`super::ClusterState::generation`] when the list was requested.
     generation: u64,

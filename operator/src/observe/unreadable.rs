@@ -8,7 +8,7 @@ use hatrack_hats::World;
 use kube::core::ObjectMeta;
 
 use super::cache::{Cache, ClusterState};
-use super::kinds::{Cached, version};
+use super::kinds::{Cached, Delivery, version};
 
 impl<K: Cached> Cached for Decoded<K> {
     const KIND: &'static str = K::KIND;
@@ -56,6 +56,18 @@ impl<K: Cached> Cached for Decoded<K> {
             versions.entry(key.clone()).or_insert(*version);
         }
         versions
+    }
+
+    fn expect(delivery: Delivery<'_, Self>, state: &mut ClusterState) -> bool {
+        let readable = match delivery {
+            Delivery::ListBegins => Delivery::ListBegins,
+            Delivery::Object(Self::Whole(object)) => Delivery::Object(object),
+            Delivery::Deletion(Self::Whole(object)) => Delivery::Deletion(object),
+            Delivery::ListEnds => Delivery::ListEnds,
+            Delivery::Object(_) | Delivery::Deletion(_) => return false,
+        };
+
+        K::expect(readable, state)
     }
 
     fn was_unwatched(state: &mut ClusterState, time: Duration, now: Duration) {

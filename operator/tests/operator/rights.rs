@@ -50,7 +50,7 @@ fn words(rule: &Value, field: &str) -> Vec<String> {
 fn granted() -> BTreeSet<String> {
     let mut granted = BTreeSet::new();
     for object in manifests(&Path::new(MANIFESTS).join("rbac/operator.yaml")).unwrap() {
-        for rule in object.data["rules"].as_array().into_iter().flatten() {
+        for rule in object.data["rules"].as_array().into_iter().flatten().filter(|rule| rule["resources"].is_array()) {
             let unknown: Vec<_> =
                 words(rule, "apiGroups").into_iter().filter(|group| !GROUPS.contains(&group.as_str())).collect();
             assert!(unknown.is_empty(), "rights in a group that this test does not use: {unknown:?}");

@@ -21,6 +21,7 @@ mod peer;
 mod phones;
 mod placement;
 mod process;
+mod records;
 mod registration;
 mod repair;
 mod replay;
@@ -112,6 +113,8 @@ enum Topic {
     Signals,
     /// `hatrack history` with 10,000 and with 100,000 records, beside kubectl
     History,
+    /// The operator, `hats`, `why` and `plan` with 1,000 and with 100,000 records, and a million in memory
+    Records,
 }
 
 impl Topic {
@@ -194,6 +197,13 @@ async fn measure(table: &mut Table, topic: Topic) -> Result<()> {
         Topic::Load => load::measure(table, &*plane().await?).await,
         Topic::Signals => signals::measure(table, &*plane().await?).await,
         Topic::History => history::measure(table, &*plane().await?).await,
+        Topic::Records => {
+            for wearers in records::WEARERS {
+                records::measure_in_memory(table, wearers)?;
+                records::measure(table, &*plane().await?, wearers).await?;
+            }
+            Ok(())
+        }
         Topic::Top => top::measure(table, &*plane().await?).await,
     }
 }

@@ -11,7 +11,7 @@ use hatrack_testbed::ControlPlane;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::process::{Process, memory, program};
+use crate::process::{Process, memory, peak_memory, program};
 use crate::society::{Society, Wearer};
 use crate::table::Table;
 use crate::workload::burst;
@@ -115,6 +115,10 @@ impl Operator {
     /// Waits until it has seen every object.
     pub(crate) async fn knows_everything(&self) -> Result<()> {
         self.says("/readyz", |text| text.starts_with("HTTP/1.1 200")).await
+    }
+
+    pub(crate) fn peak_megabytes(&self) -> Result<f64> {
+        peak_memory(self.process.pid())
     }
 
     pub(crate) fn resident_megabytes(&self) -> Result<f64> {

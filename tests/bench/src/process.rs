@@ -56,14 +56,21 @@ fn time_in_stat(pid: u32, first_field: usize) -> Result<Duration> {
 
 /// Resident and anonymous memory of a process in MB (proc_pid_status(5)).
 pub(crate) fn memory(pid: u32) -> Result<(f64, f64)> {
+    Ok((size_in_status(pid, "VmRSS")?, size_in_status(pid, "RssAnon")?))
+}
+
+/// The most resident memory that a process has had, in MB.
+pub(crate) fn peak_memory(pid: u32) -> Result<f64> {
+    size_in_status(pid, "VmHWM")
+}
+
+fn size_in_status(pid: u32, name: &str) -> Result<f64> {
     let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
-    let field = |name: &str| {
-        let line =
-            status.lines().find_map(|line| line.strip_prefix(name)).with_context(|| format!("no {name} in status"))?;
-        let kibibytes: u64 = line.trim_start_matches(':').trim().trim_end_matches(" kB").parse()?;
-        Ok::<_, anyhow::Error>(megabytes(kibibytes * 1024))
-    };
-    Ok((field("VmRSS")?, field("RssAnon")?))
+    let line =
+        status.lines().find_map(|line| line.strip_prefix(name)).with_context(|| format!("no {name} in status"))?;
+
+    let kibibytes: u64 = line.trim_start_matches(':').trim().trim_end_matches(" kB").parse()?;
+    Ok(megabytes(kibibytes * 1024))
 }
 
 #[expect(clippy::cast_precision_loss, reason = "a size far below 2^52")]

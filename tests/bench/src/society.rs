@@ -24,7 +24,7 @@ pub(crate) const NAMESPACE: &str = "default";
 pub(crate) const NODE_PREFIX: &str = "node-";
 /// Of each machine.
 pub(crate) const GPUS: usize = 8;
-const HAT: &str = "bench";
+pub(crate) const HAT: &str = "bench";
 const BARE_WRITES: usize = 2000;
 
 /// Who asks for the hat.

@@ -139,6 +139,41 @@ tests:
         exp_alerts:
           - exp_annotations: {summary: No backup of the cluster was made within the last week., command: "nix run .#backup"}
 
+  - name: room and certificates run out
+    interval: 1m
+    input_series:
+      - {series: 'hatrack_operator_leads{job="hatrack-operator", instance="leader"}', values: 1x120}
+      - {series: 'hatrack_operator_datastore_size_bytes{job="hatrack-operator", instance="leader"}', values: 1400000000x60 1600000000x60}
+      - {series: 'hatrack_operator_person_expiry_timestamp_seconds{job="hatrack-operator", instance="leader", user="ada"}', values: 1213200x120}
+      - {series: 'hatrack_operator_person_expiry_timestamp_seconds{job="hatrack-operator", instance="leader", user="gone"}', values: -700000x120}
+      - {series: 'hatrack_operator_person_expiry_timestamp_seconds{job="hatrack-operator", instance="leader", user="--admin"}', values: 0x120}
+      - {series: 'hatrack_operator_certificate_expiry_timestamp_seconds{job="hatrack-operator", instance="other", holder="k3s"}', values: 1213200x120}
+    alert_rule_test:
+      - {alertname: DatastoreFilling, eval_time: 59m}
+      - {alertname: PersonExpiring, eval_time: 59m}
+      - {alertname: ControlPlaneExpiring, eval_time: 59m}
+      - alertname: DatastoreFilling
+        eval_time: 2h
+        exp_alerts:
+          - exp_labels: {source: operator}
+            exp_annotations:
+              summary: etcd has used 70 % of its 2 GiB. Lower swapRetentionDays, then restart k3s on each server to free the space.
+              command: kubectl edit hatpolicy default
+      - alertname: PersonExpiring
+        eval_time: 2h
+        exp_alerts:
+          - exp_labels: {source: operator, user: ada}
+            exp_annotations:
+              summary: The certificate of ada expires within two weeks, or has expired.
+              command: hatrack person add ada --write-kubeconfig new.kubeconfig
+      - alertname: ControlPlaneExpiring
+        eval_time: 2h
+        exp_alerts:
+          - exp_labels: {source: operator, holder: k3s}
+            exp_annotations:
+              summary: A certificate of k3s expires within two weeks, and was not renewed. Look on each control plane.
+              command: systemctl status hatrack-k3s-renewal hatrack-operator-access
+
   - name: repair, where a machine cannot choose the command
     interval: 1m
     input_series:

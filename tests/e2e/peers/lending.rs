@@ -107,3 +107,27 @@ async fn queue_cooldown_and_term_apply_and_a_profile_gives_no_priority() {
     again.ends_with("its term is over").await;
     site.has_no_binding("c").await;
 }
+
+#[tokio::test]
+async fn a_peer_on_probation_gets_nothing_by_borrowing_again() {
+    if !is_root("sshd") {
+        return;
+    }
+    let site = Box::pin(Site::start()).await;
+    site.add("garage", "").await;
+    site.owner().does("person add owner").await;
+
+    let first = site.borrow("garage");
+    let connection = first.connect().await;
+    first.says("the lender's certificate expires at").await;
+    site.owner().does("verdict garage.echo probation -n society-peers").await;
+    is_closed(connection).await;
+
+    first.running.program.signal(Signal::SIGINT);
+    site.has_no_binding("garage").await;
+    let second = site.borrow("garage");
+    second.says("it is on probation").await;
+
+    site.owner().does("verdict garage.echo restore -n society-peers").await;
+    second.connect().await;
+}

@@ -50,7 +50,7 @@ impl Site {
         for hat in ["echo", "private"] {
             cluster.make_hat(hat, spec.clone()).await;
         }
-        let identity = cluster.plane.client_certificate("society:lender", &[], Duration::from_hours(1)).unwrap();
+        let identity = cluster.plane.client_certificate("society:lender", &[], Duration::from_hours(7 * 24)).unwrap();
         let proxy = FaultProxy::start(&cluster.plane, &identity).unwrap();
         let kubeconfig = cluster.plane.kubeconfig_via(proxy.url(), &identity).unwrap();
         let lender = Lender::start(&program("hatrack").unwrap(), &kubeconfig, &options(&cluster, "1h")).await;

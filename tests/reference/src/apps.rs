@@ -8,7 +8,7 @@ use crate::page::Page;
 use crate::source::in_repository;
 
 /// Scripts of `packages/`, in the order in which a cluster needs them.
-const SCRIPTS: [&str; 7] = ["new", "add", "init", "install", "backup", "restore", "sandbox"];
+const SCRIPTS: [&str; 8] = ["new", "add", "init", "install", "backup", "restore", "close-streams", "sandbox"];
 
 const NO_APPS: [&str; 3] = ["image-alias", "look", "operator-access"];
 

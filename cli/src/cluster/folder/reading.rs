@@ -5,6 +5,7 @@ use std::io;
 use std::path::Path;
 
 use hatrack_api::{GROUP, VERSION};
+use hatrack_schema::{Schema, Step, Violation};
 use hatrack_service::{lookalike, text};
 use kube::ResourceExt;
 use serde_json::Value;
@@ -12,8 +13,7 @@ use serde_saphyr::UserMessageFormatter;
 
 use super::error::{Error, Invalid, failed};
 use crate::cluster::kind::Kind;
-use crate::cluster::manifest::{Document, Step};
-use crate::cluster::schema::{Schema, Violation};
+use crate::cluster::manifest::Document;
 
 /// The object in a file. `None` if the file does not exist.
 pub fn read<K: Kind>(path: &Path) -> Result<Option<K>, Error> {

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hatrack_api::SYSTEM_NAMESPACE;
+use hatrack_api::person::{EXPIRES, MANAGED_BY, USER};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::certificates::v1::{CertificateSigningRequest, CertificateSigningRequestSpec};
 use k8s_openapi::api::core::v1::ConfigMap;
@@ -14,22 +15,17 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
 use kube::{Api, ResourceExt};
-use ring::digest::{SHA256, digest};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::people::{apply, of_people};
 use super::{Error, Kubernetes, delete, failed};
 use crate::errors::CommandError;
-use crate::people::MANAGED_BY;
+use crate::people::name_hash;
 
 const SIGNER: &str = "kubernetes.io/kube-apiserver-client";
 const SIGNER_LIMIT: Duration = Duration::from_mins(1);
 const PAUSE: Duration = Duration::from_millis(100);
-
-/// Keys of the ConfigMap.
-const USER: &str = "user";
-const EXPIRES: &str = "expires";
 
 impl Kubernetes {
     /// The name that the certificate of the API server must have, if the kubeconfig sets one.
@@ -79,12 +75,9 @@ impl Kubernetes {
         if self.certificates().await?.get(user).is_some_and(|known| *known >= expires) {
             return Ok(());
         }
-        // A user name can have characters that the name of a ConfigMap cannot.
-        let hash = digest(&SHA256, user.as_bytes());
-        let hash = hash.as_ref().iter().take(8).fold(0, |number, byte| number << 8 | u64::from(*byte));
         let record = ConfigMap {
             metadata: ObjectMeta {
-                name: Some(format!("hatrack-person-{hash:016x}")),
+                name: Some(format!("hatrack-person-{}", name_hash(user))),
                 labels: Some([(MANAGED_BY.0.to_owned(), MANAGED_BY.1.to_owned())].into()),
                 ..ObjectMeta::default()
             },

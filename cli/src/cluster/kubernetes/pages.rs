@@ -2,27 +2,17 @@
 
 use std::fmt::Debug;
 
-use hatrack_api::{HatSwap, SYSTEM_NAMESPACE};
-use hatrack_client::Decoded;
 use k8s_openapi::api::core::v1::Event;
 use kube::Api;
 use kube::api::ListParams;
 use serde::de::DeserializeOwned;
 
 use super::{Error, Kubernetes, failed};
-use crate::cluster::kind::Kind;
 
 /// Objects in one answer.
 const PAGE: u32 = 5000;
 
 impl Kubernetes {
-    /// The records of all transitions, in another form. No copy of them is kept.
-    pub async fn records_as<T: From<HatSwap>>(&self) -> Result<Vec<T>, Error> {
-        let api = Api::<Decoded<HatSwap>>::namespaced(self.client.clone(), SYSTEM_NAMESPACE);
-        let convert = |page| self.flaws.shown(page).into_iter().map(T::from);
-        pages(&api, ListParams::default(), HatSwap::LIST, convert).await
-    }
-
     /// The Events that a field selector matches, in a namespace or in all.
     pub async fn events(&self, namespace: Option<&str>, fields: &str) -> Result<Vec<Event>, Error> {
         let client = self.client.clone();
@@ -34,7 +24,7 @@ impl Kubernetes {
     }
 }
 
-async fn pages<K: Clone + Debug + DeserializeOwned, Converted: Iterator>(
+pub(super) async fn pages<K: Clone + Debug + DeserializeOwned, Converted: Iterator>(
     api: &Api<K>,
     params: ListParams,
     action: &'static str,

@@ -1,31 +1,20 @@
 //! The accounts, roles and bindings of peers in Kubernetes.
 
-use futures::StreamExt;
-use futures::stream::{self, BoxStream};
 use hatrack_api::peer::{LENDERS, NAMESPACE};
-use hatrack_api::{GROUP, Hat, HatBinding};
+use hatrack_api::{GROUP, HatBinding};
 use hatrack_client::Decoded;
+use hatrack_peers::account::Peer;
 use k8s_openapi::api::authorization::v1::ResourceAttributes;
 use k8s_openapi::api::core::v1::{ConfigMap, ServiceAccount};
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding};
 use kube::Api;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
-use kube::runtime::{WatchStreamExt, watcher};
-use serde_json::json;
 
 use super::people::apply;
-use super::{Error, Kubernetes, LIMITS, delete, failed};
+use super::{Error, Kubernetes, delete, failed};
 use crate::cluster::kind::Kind;
-use crate::peers::account::Peer;
 
 impl Kubernetes {
-    /// The same cluster with the permissions of a peer.
-    pub fn as_peer(&self, peer: &Peer) -> Result<Self, Error> {
-        let mut config = self.config.clone();
-        config.auth_info.impersonate = Some(peer.user());
-        Self::of(config, self.name.clone(), LIMITS)
-    }
-
     fn accounts_of_peers(&self) -> Api<ServiceAccount> {
         Api::namespaced(self.client.clone(), NAMESPACE)
     }
@@ -39,19 +28,6 @@ impl Kubernetes {
     pub async fn bindings_of_peers(&self) -> Result<Vec<Decoded<HatBinding>>, Error> {
         let found = self.bindings_api(Some(NAMESPACE)).list(&ListParams::default()).await;
         Ok(found.map_err(failed(HatBinding::LIST))?.items)
-    }
-
-    pub async fn hats_with_a_port(&self) -> Result<Vec<Hat>, Error> {
-        let all = self.api::<Hat>().list(&ListParams::default()).await.map_err(failed(Hat::LIST))?;
-        Ok(self.flaws.whole(all.items).into_iter().filter(|hat| hat.spec.port.is_some()).collect())
-    }
-
-    /// An item whenever a peer or one of its bindings may have changed. It never ends.
-    pub fn changes_of_peers(&self) -> BoxStream<'static, ()> {
-        let accounts = Api::<ServiceAccount>::namespaced(self.watch_client.clone(), NAMESPACE);
-        let accounts = watcher(accounts, watcher::Config::default()).default_backoff().map(drop);
-        let bindings = watcher(self.watch_api_in::<HatBinding>(Some(NAMESPACE)), watcher::Config::default());
-        stream::select(accounts, bindings.default_backoff().map(drop)).boxed()
     }
 
     /// The account comes first, so that `hatrack peers` shows every peer that has a role.
@@ -98,11 +74,5 @@ impl Kubernetes {
     pub async fn lenders(&self) -> Result<Option<Vec<String>>, Error> {
         let found = self.maps_of_peers().get_opt(LENDERS).await.map_err(failed("get the addresses for peers"))?;
         Ok(found.map(|map| map.data.unwrap_or_default().into_values().collect()))
-    }
-
-    pub async fn publish_lender(&self, host: &str, invitation: &str) -> Result<(), Error> {
-        let patch = Patch::Merge(json!({"data": {host: invitation}}));
-        let patched = self.maps_of_peers().patch(LENDERS, &PatchParams::default(), &patch).await;
-        patched.map(drop).map_err(failed("publish the address for peers"))
     }
 }

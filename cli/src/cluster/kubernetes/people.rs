@@ -4,6 +4,7 @@ use std::fmt::Debug;
 use std::time::Duration;
 
 use hatrack_api::hat_policy::{NAME, PersonIdentity};
+use hatrack_api::person::MANAGED_BY;
 use hatrack_api::{GROUP, HatPolicy, VERSION};
 use k8s_openapi::api::authorization::v1::{ResourceAttributes, SubjectAccessReview, SubjectAccessReviewSpec};
 use k8s_openapi::api::core::v1::Namespace;
@@ -17,7 +18,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{Error, FIELD_MANAGER, Kubernetes, delete, failed};
 use crate::cluster::MAX_ATTEMPTS;
-use crate::people::{Access, Grant, MANAGED_BY, Roles, role_name};
+use crate::people::{Access, Grant, Roles, role_name};
 
 /// How long the authorizer has to learn of a change.
 const AUTHORIZER_LIMIT: Duration = Duration::from_secs(10);

@@ -4,6 +4,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::anyhow;
+use hatrack_peers::login::{DENIED, Login, MAX_TEXT, Replies};
+use hatrack_peers::protocol::{Call, Reply};
 use hatrack_service::backoff::ExponentialBackoff;
 use hatrack_service::error::{reason, refusal};
 use hatrack_service::untrusted::clean_to;
@@ -11,9 +13,8 @@ use jiff::{SignedDuration, Timestamp};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::offers::warn_of_expiry;
 use crate::output::{Printer, style};
-use crate::peers::login::{DENIED, Login, MAX_TEXT, Replies};
-use crate::peers::protocol::{Call, Reply};
 use crate::view::age;
 
 /// How long the lender may be away.
@@ -106,10 +107,11 @@ impl<'a> Follower<'a> {
         let hat = self.hat;
         match reply {
             Reply::Waiting { uid, why } => self.wait(uid, why),
-            Reply::Active { uid, seconds_left } => {
+            Reply::Active { uid, seconds_left, access_ends } => {
                 if !self.progress.send_replace(Progress { uid: Some(uid), is_active: true }).is_active {
                     let end = Timestamp::UNIX_EPOCH + SignedDuration::from_secs(seconds_left.into());
                     let left = age::between(Timestamp::UNIX_EPOCH, end);
+                    warn_of_expiry(access_ends, self.printer);
                     self.printer.ok(&format!("{hat} is Active for {left}, on {}; Ctrl-C gives it back", self.address));
                     (self.shown, self.was_active) = (None, true);
                 }

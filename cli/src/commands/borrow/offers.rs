@@ -1,23 +1,27 @@
 //! `hatrack borrow` without a hat.
 
 use anyhow::bail;
+use hatrack_peers::login::{Login, MAX_TEXT};
+use hatrack_peers::protocol::{Call, Offer, Reply};
 use hatrack_service::error::refusal;
+use hatrack_service::seconds;
 use hatrack_service::untrusted::clean_to;
+use jiff::Timestamp;
 use serde_json::json;
 
 use crate::args::{Format, OutputOptions};
 use crate::exit::Exit;
-use crate::output::{Printer, lines};
-use crate::peers::login::{Login, MAX_TEXT};
-use crate::peers::protocol::{Call, Offer, Reply};
-use crate::view::hats::seconds;
+use crate::output::{Printer, lines, style};
 use crate::view::table::{Cell, Column, Table};
 
 const SCHEMA: &str = "hatrack.offers/v1";
 
 pub async fn list(login: &Login, output: &OutputOptions, printer: &Printer) -> anyhow::Result<Exit> {
     let (profile, hats) = match login.first(&Call::Offers)?.next().await? {
-        Reply::Offers { profile, hats } => (profile, hats),
+        Reply::Offers { profile, hats, access_ends } => {
+            warn_of_expiry(access_ends, printer);
+            (profile, hats)
+        }
         Reply::Ended { why } => return Err(refusal(clean_to(&why, MAX_TEXT), "ask the lender")),
         _ => bail!("{} has answered another question", login.destination),
     };
@@ -35,6 +39,13 @@ pub async fn list(login: &Login, output: &OutputOptions, printer: &Printer) -> a
         printer.message(&format!("the lender's profile is {}", clean_to(&profile, MAX_TEXT)));
     }
     Ok(Exit::Success)
+}
+
+pub fn warn_of_expiry(access_ends: Option<Timestamp>, printer: &Printer) {
+    if let Some(time) = access_ends {
+        let warning = format!("the lender's certificate expires at {time}, and your access with it: tell the lender");
+        printer.labelled(style::WARNING.bold(), "warning:", &warning);
+    }
 }
 
 fn table(hats: &[Offer]) -> Table {

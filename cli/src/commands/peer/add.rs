@@ -2,6 +2,7 @@
 
 use hatrack_api::Hat;
 use hatrack_ops::key::PublicKey;
+use hatrack_peers::account::Peer;
 use hatrack_service::error::refusal;
 
 use super::remove;
@@ -11,7 +12,6 @@ use crate::cluster::kubernetes::Kubernetes;
 use crate::exit::Exit;
 use crate::hints::apply_manifests;
 use crate::output::{Printer, lines};
-use crate::peers::account::Peer;
 
 pub async fn run(options: &AddPeer, cluster: &Kubernetes, printer: &Printer) -> anyhow::Result<Exit> {
     let lenders = cluster.lenders().await?.ok_or_else(|| {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use hatrack_peers::account::Peer;
 use hatrack_service::error::refusal;
 use kube::Resource;
 use tokio::time::{Instant, sleep};
@@ -10,7 +11,6 @@ use crate::args::RemovePeer;
 use crate::cluster::kubernetes::Kubernetes;
 use crate::exit::Exit;
 use crate::output::Printer;
-use crate::peers::account::Peer;
 
 /// How long the operator has to record the end of a binding.
 const OPERATOR_LIMIT: Duration = Duration::from_secs(10);

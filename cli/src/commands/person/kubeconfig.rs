@@ -6,19 +6,18 @@ use std::path::Path;
 use anyhow::Context;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use hatrack_client::ClientCertificate;
 use k8s_openapi::jiff::Timestamp;
 use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair, PublicKeyData};
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject;
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
-use x509_parser::parse_x509_certificate;
 
 use crate::args::KubeconfigOptions;
 use crate::clock;
 use crate::cluster::kubernetes::{Kubernetes, authority_data};
 use crate::errors::CommandError;
 use crate::output::Printer;
+use crate::people::is_plain_name;
 use crate::view::tokens::is_loopback;
 
 /// A file that can take the kubeconfig, or that has it already.
@@ -34,6 +33,10 @@ impl<'a> Destination<'a> {
     /// Checks all that can be known before the cluster is changed. `None` if no kubeconfig is wanted.
     pub fn open(options: &'a KubeconfigOptions, user: &'a str, cluster: &Kubernetes) -> anyhow::Result<Option<Self>> {
         let Some(path) = options.write_kubeconfig.as_deref() else { return Ok(None) };
+        if !is_plain_name(user) {
+            let hint = "omit `--write-kubeconfig`: a user of this name logs in at its identity provider";
+            return Err(CommandError::refused(format!("`{user}` cannot be the name in a certificate"), hint).into());
+        }
         if cluster.address.ca_certificates.is_empty() {
             let message = "your kubeconfig has no CA certificate, which the person needs to verify the API server";
             let hint = "run `kubectl config set-cluster NAME --certificate-authority FILE` to add it";
@@ -64,8 +67,8 @@ impl<'a> Destination<'a> {
         }
         let key = KeyPair::generate().context("failed to generate a key")?;
         let chain = cluster.sign(&request(user, &key)?, self.options.ttl).await?;
-        let certificate = Certificate::parse(&chain)
-            .filter(|certificate| certificate.user == user && certificate.key == key.der_bytes())
+        let certificate = ClientCertificate::parse(&chain)
+            .filter(|certificate| certificate.user == user && certificate.public_key == key.der_bytes())
             .context("the signer has not returned a certificate for this name and key")?;
         // Before the file, so that nobody has a certificate that is not recorded.
         cluster.record_certificate(user, certificate.expires).await?;
@@ -107,7 +110,7 @@ impl<'a> Destination<'a> {
         let file = hatrack_client::kubeconfig::read(Some(self.path).filter(|path| path.is_file())?).ok()?;
         let server = file.clusters.first()?.cluster.as_ref()?;
         let chain = file.auth_infos.first()?.auth_info.as_ref()?.client_certificate_data.as_ref()?;
-        let certificate = Certificate::parse(&STANDARD.decode(chain).ok()?)?;
+        let certificate = ClientCertificate::parse(&STANDARD.decode(chain).ok()?)?;
         let is_same = server.server.as_deref() == Some(self.server(cluster))
             && server.certificate_authority_data == Some(authority_data(&cluster.address.ca_certificates))
             && certificate.user == self.user;
@@ -138,21 +141,4 @@ fn request(user: &str, key: &KeyPair) -> anyhow::Result<String> {
     params.distinguished_name = DistinguishedName::new();
     params.distinguished_name.push(DnType::CommonName, user);
     params.serialize_request(key).and_then(|request| request.pem()).context("failed to make the certificate request")
-}
-
-struct Certificate {
-    user: String,
-    key: Vec<u8>,
-    expires: Timestamp,
-}
-
-impl Certificate {
-    /// The first certificate of a chain (PEM).
-    fn parse(chain: &[u8]) -> Option<Self> {
-        let der = CertificateDer::from_pem_slice(chain).ok()?;
-        let (_, certificate) = parse_x509_certificate(&der).ok()?;
-        let user = certificate.subject().iter_common_name().next()?.as_str().ok()?.to_owned();
-        let key = certificate.public_key().subject_public_key.data.to_vec();
-        Some(Self { user, key, expires: Timestamp::from_second(certificate.validity().not_after.timestamp()).ok()? })
-    }
 }

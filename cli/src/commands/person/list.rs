@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hatrack_client::EXPIRY_NOTICE;
 use hatrack_service::untrusted::clean;
 use serde::Serialize;
 
@@ -24,6 +25,8 @@ struct Document<'a> {
 
 pub async fn run(options: &ListPeople, printer: &Printer) -> anyhow::Result<Exit> {
     let found = find(&Cluster::open(&options.cluster).await?, printer).await?;
+    warn_of_expiries(&found, printer);
+
     let output = &options.output;
     if printer.structured(output.output, &Document { schema: SCHEMA, people: &found })? {
         return Ok(Exit::Success);
@@ -40,6 +43,16 @@ pub async fn run(options: &ListPeople, printer: &Printer) -> anyhow::Result<Exit
         printer.message("no people");
     }
     Ok(Exit::Success)
+}
+
+fn warn_of_expiries(found: &[Person], printer: &Printer) {
+    let now = clock::now();
+
+    for Person { user, certificate_expires, .. } in found {
+        if let Some(expires) = certificate_expires.filter(|expires| expires.duration_since(now) <= EXPIRY_NOTICE) {
+            printer.note(&format!("{}: `{}` renews it", people::expiry(user, expires, now), people::renewal(user)));
+        }
+    }
 }
 
 /// Everybody who has an identity or the grants of a person, by name.

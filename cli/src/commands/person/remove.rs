@@ -8,18 +8,19 @@ use std::time::Duration;
 
 use hatrack_api::HatPolicySpec;
 use hatrack_api::hat_policy::{PersonIdentity, throttle};
+use hatrack_service::untrusted::clean;
 use tokio::time::sleep;
 
 use super::demotion::Demotion;
+use super::remains;
 use crate::args::RemovePerson;
-use crate::clock;
 use crate::cluster::Cluster;
 use crate::cluster::kind::Kind;
 use crate::cluster::kubernetes::Kubernetes;
 use crate::errors::CommandError;
 use crate::exit::Exit;
 use crate::hints::cluster_options;
-use crate::output::Printer;
+use crate::output::{Printer, lines};
 use crate::people::{Origin, default_spiffe_id};
 use crate::view::bindings;
 
@@ -44,6 +45,10 @@ pub async fn run(options: &RemovePerson, printer: &Printer) -> anyhow::Result<Ex
     let cluster = Cluster::open(&options.cluster).await?;
     let (user, policy) = (options.name.as_str(), cluster.policy().await?.spec);
     let spiffe_id = spiffe_id(&policy, user);
+    if options.dry_run {
+        return show(&cluster, options, &policy, printer).await;
+    }
+
     let mut removal =
         Removal { cluster: &cluster, user, spiffe_id, is_found: false, ended: BTreeSet::new(), failure: None };
     let incomplete = |_: &anyhow::Error| {
@@ -66,16 +71,57 @@ pub async fn run(options: &RemovePerson, printer: &Printer) -> anyhow::Result<Ex
         }
     }
     if let Cluster::Kubernetes(kubernetes) = &cluster {
-        report_remains(kubernetes, user, printer).await?;
+        remains::report(kubernetes, user, printer).await?;
+        if removal.is_found {
+            remains::list_outside(user, printer);
+        }
     }
     if let Some(demotion) = &demotion {
         demotion.finish(printer).await.inspect_err(incomplete)?;
     }
-    if removal.is_found {
-        return Ok(Exit::Success);
-    }
+    if removal.is_found { Ok(Exit::Success) } else { Err(unknown(options).into()) }
+}
+
+fn unknown(options: &RemovePerson) -> CommandError {
     let hint = format!("run `hatrack person list{}` to list the people", cluster_options(&options.cluster));
-    Err(CommandError::refused(format!("there is no person `{user}`"), hint).into())
+
+    CommandError::refused(format!("there is no person `{}`", options.name), hint)
+}
+
+/// Prints what a removal would delete, and what it would leave.
+async fn show(
+    cluster: &Cluster,
+    options: &RemovePerson,
+    policy: &HatPolicySpec,
+    printer: &Printer,
+) -> anyhow::Result<Exit> {
+    let user = &options.name;
+    let spiffe_id = spiffe_id(policy, user);
+
+    let identity = policy.identities.iter().filter(|known| known.user == *user);
+    let mut found: Vec<String> = identity.map(|known| format!("identity {}", known.spiffe_id)).collect();
+
+    for binding in cluster.bindings(None).await? {
+        if Some(&binding.spec.wearer.spiffe_id) == spiffe_id.as_ref() {
+            found.push(format!("HatBinding {} ({}, {})", binding.key(), binding.spec.hat, bindings::phase(&binding)));
+        }
+    }
+
+    if let Cluster::Kubernetes(kubernetes) = cluster {
+        let grants = kubernetes.access().await?.grants;
+        let ours = grants.iter().filter(|grant| grant.user == *user && grant.origin != Origin::Other);
+        found.extend(ours.map(ToString::to_string));
+        remains::report(kubernetes, user, printer).await?;
+    }
+
+    if found.is_empty() {
+        return Err(unknown(options).into());
+    }
+    printer.data(&lines(found.iter().map(|line| format!("would delete {}", clean(line)))))?;
+    if !cluster.is_folder() {
+        remains::list_outside(user, printer);
+    }
+    Ok(Exit::Success)
 }
 
 async fn demotion<'a>(cluster: &'a Cluster, user: &str) -> anyhow::Result<Option<Demotion<'a>>> {
@@ -118,8 +164,9 @@ impl Removal<'_> {
         let mut was_found = self.is_found;
         for _ in 0..MAX_ROUNDS {
             let mut is_found = self.end_hats().await?;
-            // The operator deletes these too, but only while it runs.
-            for grant in kubernetes.access().await?.grants_to(user, Origin::Hat) {
+            // The operator deletes those of hats only while it runs, and that of a run stays for a day.
+            let access = kubernetes.access().await?;
+            for grant in access.grants_to(user, Origin::Hat).chain(access.grants_to(user, Origin::Run)) {
                 is_found |= self.note(kubernetes.delete_grant(grant).await);
             }
             if self.failure.is_some() || !(is_found || was_found) {
@@ -171,20 +218,4 @@ impl Removal<'_> {
         self.is_found |= deleted;
         deleted
     }
-}
-
-/// Names the grants that the user still has, and the certificate with which it can use them.
-async fn report_remains(kubernetes: &Kubernetes, user: &str, printer: &Printer) -> anyhow::Result<()> {
-    let (access, certificates) = tokio::try_join!(kubernetes.access(), kubernetes.certificates())?;
-    let remaining: Vec<_> = access.grants_to(user, Origin::Other).map(ToString::to_string).collect();
-    if !remaining.is_empty() {
-        printer.note(&format!("{user} keeps the grants that hatrack has not made: {}", remaining.join(", ")));
-        printer.hint(&format!("delete them with kubectl, or take {user} out of their subjects"));
-    }
-    if let Some(expires) = certificates.get(user).filter(|expires| **expires > clock::now()) {
-        printer.note(&format!(
-            "the certificate of {user} is valid until {expires}: give this name to nobody else until then"
-        ));
-    }
-    Ok(())
 }

@@ -14,7 +14,8 @@ use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
 use tokio::process::{Child, ChildStderr, Command};
 
 use super::interface::Interface;
-use super::mac_filter::{MacFilter, is_mac};
+use super::mac_filter::MacFilter;
+use super::report::is_mac;
 use super::stages::Stage;
 use crate::process::within;
 

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::report::is_mac;
+
 pub enum MacFilter {
     /// These MAC addresses, each with the ssh keys that its installer lets in.
     Only(BTreeMap<String, String>),
@@ -23,9 +25,4 @@ impl MacFilter {
             Self::AllBut(_) => None,
         }
     }
-}
-
-pub fn is_mac(text: &str) -> bool {
-    text.len() == 17
-        && text.split(':').all(|byte| byte.len() == 2 && byte.bytes().all(|digit| digit.is_ascii_hexdigit()))
 }

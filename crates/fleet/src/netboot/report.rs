@@ -1,13 +1,12 @@
 //! What an installer says about its machine (`modules/fleet/report.sh`). Anybody on the cable can send one.
+//!
+//! A fuzz target includes this file, so it uses no other module.
 
 use anyhow::{Context as _, Result, ensure};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use hatrack_api::cluster_node::{Device, DeviceClass, Disk, System};
 use serde::Deserialize;
-
-use super::mac_filter::is_mac;
-use crate::terminal::count;
 
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -80,8 +79,11 @@ impl Report {
     pub fn hardware(&self) -> String {
         let kinds =
             [(DeviceClass::Gpu, "GPU"), (DeviceClass::Phone, "phone"), (DeviceClass::Accelerator, "accelerator")];
-        let devices =
-            kinds.map(|(class, name)| Some(self.devices(class).count()).filter(|it| *it > 0).map(|it| count(it, name)));
+        let devices = kinds.map(|(class, name)| match self.devices(class).count() {
+            0 => None,
+            1 => Some(format!("1 {name}")),
+            count => Some(format!("{count} {name}s")),
+        });
         let board = self.discovery.system.board.as_ref().map(|board| board.model.clone());
         let memory = self
             .seen("memory=")
@@ -89,4 +91,9 @@ impl Report {
             .map(|it| format!("{} GiB of memory", it.div_ceil(1 << 20)));
         [board].into_iter().chain(devices).chain([memory]).flatten().collect::<Vec<_>>().join(", ")
     }
+}
+
+pub fn is_mac(text: &str) -> bool {
+    text.len() == 17
+        && text.split(':').all(|byte| byte.len() == 2 && byte.bytes().all(|digit| digit.is_ascii_hexdigit()))
 }

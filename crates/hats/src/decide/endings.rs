@@ -47,7 +47,7 @@ impl Decision {
         }
         let Some(binding) = self.world.bindings.get(id).cloned() else { return };
         if status_of(&binding).phase.is_ended() {
-            if self.is_deleted(id) && is_finalized(&binding) {
+            if self.is_deleted(id) && is_finalized(&binding) && !self.has_uncopied_verdict(id) {
                 self.withdraw_all(id, &binding, listed);
                 self.act(Action::Unfinalize { binding: id.to_string() });
             }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use hatrack_api::hat::{HatStatus, condition};
-use hatrack_api::hat_policy::HatPolicyStatus;
+use hatrack_api::hat_policy::{EnrollmentToken, HatPolicyStatus};
 use hatrack_api::{Hat, HatPolicy};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
@@ -14,7 +14,7 @@ use crate::lifecycle::{is_true, set_condition};
 use crate::objects::name_of;
 use crate::types::{Grant, Grantee, Scope};
 use crate::world::{HatWearers, Id, Name};
-use crate::{new_hats, quorum, supervision};
+use crate::{new_hats, probation, quorum, record_index, retention, supervision};
 
 /// Maximum length of `currentWearers` in the status of a hat, as in the schema.
 const MAX_LISTED: usize = 4096;
@@ -68,7 +68,7 @@ impl Decision {
         let tally = self.world.tally(name);
         let current = self.world.wearers.get(name);
         let wearers = || current.into_iter().flat_map(HatWearers::identities).take(MAX_LISTED).map(AsRef::as_ref);
-        let reputation = tally.reputation();
+        let reputation = if self.world.records.is_recounting() { known.reputation } else { tally.reputation() };
         let lifetime_wearers = Some(tally.wearers().max(known.lifetime_wearers.unwrap_or(0)));
         let conditions = self.hat_conditions(name, &known.conditions);
         let is_known = hat.status.is_some()
@@ -105,7 +105,7 @@ impl Decision {
         }
     }
 
-    /// Updates the counts in the policy's status. `lastReconciledAt` is only written if something else changes.
+    /// Updates the policy's status. `lastReconciledAt` is only written if something else changes.
     pub(super) fn update_policy_status(&mut self) {
         self.world.records.count_since(self.now.a_day_ago());
         let Some(policy) = &self.world.policy else { return };
@@ -118,11 +118,17 @@ impl Decision {
                 bootstrapped.insert(place, name);
             }
         }
+
+        let recent = (!self.world.records.is_recounting()).then(|| number(self.world.records.recent()));
+        let complete_since = retention::complete_since(&self.world, self.now.wall).map(Time);
         let wearers = &self.world.wearers;
         let status = HatPolicyStatus {
             active_hats: Some(number(wearers.len())),
             active_bindings: Some(number(wearers.values().map(HatWearers::bindings).sum())),
-            swaps_last_24h: Some(number(self.world.records.recent())),
+            swaps_last_24h: recent.or(known.swaps_last_24h),
+            swaps_complete_since: complete_since.max(known.swaps_complete_since.clone()),
+            swap_index: record_index::of(&self.world, self.now.wall),
+            verdicts: probation::to_copy(&self.world, self.now.wall),
             bootstrapped,
             ..known.clone()
         };
@@ -136,7 +142,11 @@ impl Decision {
 /// Every operator writes a status at once, so a policy without one is that of a new cluster. The manifest cannot tell: it is also applied to
 /// existing clusters.
 fn status_or_first(policy: &HatPolicy) -> HatPolicyStatus {
-    let first = || HatPolicyStatus { restrict_release_by_default: Some(true), ..HatPolicyStatus::default() };
+    let first = || HatPolicyStatus {
+        restrict_release_by_default: Some(true),
+        enrollment_token_by_default: Some(EnrollmentToken::ServiceAccount),
+        ..HatPolicyStatus::default()
+    };
     policy.status.clone().unwrap_or_else(first)
 }
 

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hatrack_api::Hat;
 use hatrack_api::hat_binding::FINALIZER;
+use hatrack_api::{Hat, HatPolicyStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::{Id, World};
@@ -47,13 +47,20 @@ impl World {
                     self.put_hat(name.clone(), Hat { metadata, spec, status: Some((**status).clone()) });
                 }
             }
-            Action::SetPolicyStatus { status } => {
-                if let Some(policy) = &mut self.policy {
-                    Arc::make_mut(policy).status = Some((**status).clone());
-                }
-            }
+            Action::SetPolicyStatus { status } => self.put_policy_status(status),
             Action::Collect { swap } => {
                 self.forget_swap(swap);
+            }
+        }
+    }
+
+    fn put_policy_status(&mut self, status: &HatPolicyStatus) {
+        let Some(policy) = &mut self.policy else { return };
+        let before = Arc::make_mut(policy).status.replace(status.clone()).unwrap_or_default();
+
+        if before.verdicts != status.verdicts {
+            for verdict in before.verdicts.iter().chain(&status.verdicts) {
+                self.invalidate_probation(&verdict.wearer);
             }
         }
     }

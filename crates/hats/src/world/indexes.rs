@@ -78,6 +78,7 @@ impl World {
             self.ended.remove(id);
             self.work.add_uid(UidTask::Remove, id);
         }
+        self.update_judged(id, before.map(|state| state.binding), after.map(|state| state.binding));
         let live_changed =
             self.update_live(id, before.filter(BindingState::is_live), after.filter(BindingState::is_live));
         let wearers_changed =
@@ -87,6 +88,23 @@ impl World {
             for state in before.filter(|_| !is_same).into_iter().chain(last) {
                 self.invalidate_competitors(state.binding);
             }
+        }
+    }
+
+    fn update_judged(&mut self, id: &Id, before: Option<&HatBinding>, after: Option<&HatBinding>) {
+        let before = before.map(|binding| &binding.spec).filter(|spec| !spec.verdicts.is_empty());
+        let after = after.map(|binding| &binding.spec).filter(|spec| !spec.verdicts.is_empty());
+        if before == after {
+            return;
+        }
+
+        if let Some(spec) = before {
+            self.judged.remove(&spec.wearer.spiffe_id, id);
+            self.invalidate_probation(&spec.wearer.spiffe_id);
+        }
+        if let Some(spec) = after {
+            self.judged.insert(&spec.wearer.spiffe_id, id.clone());
+            self.invalidate_probation(&spec.wearer.spiffe_id);
         }
     }
 

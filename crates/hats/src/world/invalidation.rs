@@ -50,6 +50,15 @@ impl World {
         }
     }
 
+    /// A verdict affects the wearer's other bindings, and whether those with verdicts can be removed.
+    pub(super) fn invalidate_probation(&mut self, wearer: &str) {
+        self.invalidate_bindings(&self.live_of(wearer).cloned().collect());
+
+        for id in self.judged.get(wearer).into_iter().flat_map(|ids| ids.iter()) {
+            self.work.add_uid(UidTask::Remove, id);
+        }
+    }
+
     pub(super) fn invalidate_binding(&mut self, id: &Id) {
         if let Some(binding) = self.bindings.get(id) {
             self.work.add_steps(queue_key(id, binding), &Step::ALL);

@@ -78,7 +78,7 @@ impl World {
         if news {
             let used_status = |policy: &HatPolicy| {
                 let status = policy.status.clone().unwrap_or_default();
-                (status.bootstrapped, status.new_hats)
+                (status.bootstrapped, status.new_hats, status.verdicts)
             };
             if known.is_none_or(|known| known.spec != policy.spec || used_status(known) != used_status(&policy)) {
                 self.work.add_everything();

@@ -14,7 +14,6 @@ use imbl::{OrdMap, OrdSet};
 use jiff::Timestamp;
 
 use super::id::{Id, Name};
-use super::small_multimap::SmallMultimap;
 use crate::lifecycle::{Cause, cause};
 use crate::objects::name_of;
 use crate::record::parse_record_name;
@@ -58,11 +57,39 @@ pub(crate) struct Records {
     by_name: OrdMap<RecordName, Arc<HatSwap>>,
     by_time: Timeline,
     recent: Recent,
-    of_wearer: SmallMultimap<Entry>,
+    of_wearer: OrdSet<(Name, Entry)>,
     of_hat: OrdMap<Name, Timeline>,
     /// By `resourceVersion`: the order in which the API server stored them. Records that were not read from an API server are not included.
     by_version: OrdMap<u64, Arc<HatSwap>>,
+    /// Of all records, including the evicted ones.
     tallies: OrdMap<Name, Tally>,
+    evicted: Option<Evicted>,
+    /// Number of evicted records at each time of the last day.
+    evicted_at: OrdMap<Timestamp, usize>,
+    /// What had been evicted before the list that is being received.
+    evicted_before: Option<Evicted>,
+}
+
+/// What is known about the records that were evicted from a world.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Evicted {
+    /// None of them is older.
+    pub oldest: Timestamp,
+    /// None of them is newer.
+    pub newest: Timestamp,
+    /// None of them has a higher `resourceVersion`.
+    pub version: u64,
+}
+
+impl Evicted {
+    fn and(self, other: Self) -> Self {
+        Self {
+            oldest: self.oldest.min(other.oldest),
+            newest: self.newest.max(other.newest),
+            version: self.version.max(other.version),
+        }
+    }
 }
 
 /// Number of records newer than a time. The time advances with the clock, and the count is adjusted by the records in between.
@@ -79,7 +106,7 @@ pub struct Tally {
     pub well: i64,
     /// Terms that a supervisor revoked.
     pub revoked: i64,
-    /// How often a supervisor put a wearer on probation.
+    /// How often a worn binding was put on probation.
     pub probations: i64,
     /// Number of records that put the hat on, for each wearer.
     wearers: OrdMap<Name, i64>,
@@ -89,7 +116,7 @@ impl Tally {
     /// The reputation in percent, see the module documentation.
     pub fn reputation(&self) -> Option<i64> {
         let counted = self.well + self.revoked + self.probations;
-        (counted > 0).then(|| 100 * (self.well + 1) / (self.well + 2 * self.revoked + self.probations + 1))
+        (100 * (self.well + 1)).checked_div(self.well + 2 * self.revoked + self.probations + 1).filter(|_| counted > 0)
     }
 
     /// Number of distinct wearers.
@@ -131,7 +158,7 @@ impl Records {
         let hat = swap.spec.hat.as_str();
         let entry = (swap.spec.occurred_at.0, name.clone());
         self.recent.count += usize::from(entry.0 > self.recent.since);
-        self.of_wearer.insert(&swap.spec.wearer.spiffe_id, entry.clone());
+        self.of_wearer.insert((swap.spec.wearer.spiffe_id.as_str().into(), entry.clone()));
         self.of_hat.entry(hat.into()).or_default().insert(entry.clone());
         self.tallies.entry(hat.into()).or_default().count(&swap.spec, 1);
         self.by_time.insert(entry);
@@ -152,7 +179,7 @@ impl Records {
             self.by_version.remove(&version);
         }
         let hat = swap.spec.hat.as_str();
-        self.of_wearer.remove(&swap.spec.wearer.spiffe_id, &entry);
+        self.of_wearer.remove(&(swap.spec.wearer.spiffe_id.as_str().into(), entry.clone()));
         if let Some(timeline) = self.of_hat.get_mut(hat) {
             timeline.remove(&entry);
             if timeline.is_empty() {
@@ -165,8 +192,80 @@ impl Records {
         Some(swap)
     }
 
-    pub fn shared(&self) -> impl Iterator<Item = &Arc<HatSwap>> {
-        self.by_name.values()
+    /// Removes a record that stays in the cluster, and in the counts. Only one after `a_day_ago` can still count as [recent](Self::recent).
+    pub fn evict(&mut self, name: &str, a_day_ago: Timestamp) {
+        let Some(swap) = self.remove(name) else { return };
+        let at = swap.spec.occurred_at.0;
+
+        self.tallies.entry(swap.spec.hat.as_str().into()).or_default().count(&swap.spec, 1);
+        if at > a_day_ago {
+            *self.evicted_at.entry(at).or_default() += 1;
+            self.recent.count += usize::from(at > self.recent.since);
+        }
+
+        let evicted = Evicted { oldest: at, newest: at, version: version(&swap).unwrap_or(0) };
+        self.evicted = Some(self.evicted.map_or(evicted, |earlier| earlier.and(evicted)));
+    }
+
+    /// Takes an evicted record out of the counts, because it was deleted.
+    pub fn remove_evicted(&mut self, record: &HatSwapSpec) {
+        let at = record.occurred_at.0;
+
+        self.tallies.entry(record.hat.as_str().into()).or_default().count(record, -1);
+        if let Some(count) = self.evicted_at.get_mut(&at).filter(|count| **count > 0) {
+            *count -= 1;
+            self.recent.count -= usize::from(at > self.recent.since);
+        }
+    }
+
+    /// Takes all evicted records out of the counts, because a list brings them again.
+    pub fn begin_recount(&mut self) {
+        if let evicted_before @ Some(_) = self.evicted() {
+            *self = Self { evicted_before, ..self.without_evicted() };
+        }
+    }
+
+    pub fn end_recount(&mut self) {
+        self.evicted_before = None;
+    }
+
+    /// Whether the counts are incomplete.
+    pub fn is_recounting(&self) -> bool {
+        self.evicted_before.is_some()
+    }
+
+    pub fn evicted(&self) -> Option<Evicted> {
+        self.evicted.into_iter().chain(self.evicted_before).reduce(Evicted::and)
+    }
+
+    /// A copy with new indexes, as far as the records for them are here.
+    pub fn rebuilt(&self) -> Self {
+        if self.evicted().is_some() { self.clone() } else { self.without_evicted() }
+    }
+
+    fn without_evicted(&self) -> Self {
+        let mut records = Self::default();
+        for swap in self.by_name.values() {
+            records.insert(Arc::clone(swap));
+        }
+        records
+    }
+
+    /// A time that no record precedes.
+    pub fn oldest(&self) -> Option<Timestamp> {
+        let here = self.by_time.get_min().map(|(at, _)| *at);
+
+        here.into_iter().chain(self.evicted().map(|evicted| evicted.oldest)).min()
+    }
+
+    /// All records, the newest first.
+    pub fn newest(&self) -> impl Iterator<Item = &HatSwap> {
+        self.by_time.iter().rev().filter_map(|(_, name)| self.find(name))
+    }
+
+    /// All records in the order in which the API server stored them, the last first.
+    pub fn last_stored(&self) -> impl Iterator<Item = &HatSwap> {
+        self.by_version.values().rev().map(AsRef::as_ref)
     }
 
     pub fn all(&self) -> impl Iterator<Item = (&str, &HatSwap)> {
@@ -195,8 +294,11 @@ impl Records {
 
     /// Records of a wearer, the newest first.
     pub fn of_wearer(&self, wearer: &str) -> impl Iterator<Item = &HatSwap> {
-        let entries = self.of_wearer.get(wearer).into_iter().flat_map(|entries| entries.iter().rev());
-        entries.filter_map(|(_, name)| self.find(name))
+        let wearer = Name::from(wearer);
+        let at = |time: Timestamp| (wearer.clone(), (time, RecordName::FIRST));
+
+        let entries = self.of_wearer.range(at(Timestamp::MIN)..at(Timestamp::MAX)).rev();
+        entries.filter_map(|(_, (_, name))| self.find(name))
     }
 
     /// Records of a hat, the newest first.
@@ -221,7 +323,8 @@ impl Records {
         let Recent { since: known, count } = self.recent;
         let between = |from: Timestamp, to: Timestamp| {
             let later = self.by_time.range((from, RecordName::FIRST)..).skip_while(move |(at, _)| *at == from);
-            later.take_while(move |(at, _)| *at <= to).count()
+            let evicted = self.evicted_at.range(from..=to).filter(|(at, _)| **at != from).map(|(_, count)| count);
+            later.take_while(move |(at, _)| *at <= to).count() + evicted.sum::<usize>()
         };
         let count = if since < known { count + between(since, known) } else { count - between(known, since) };
         self.recent = Recent { since, count };

@@ -22,6 +22,10 @@ impl<T: Clone + Ord> SmallMultimap<T> {
         self.0.get(key)
     }
 
+    pub fn values(&self) -> impl Iterator<Item = &T> {
+        self.0.values().flat_map(|values| values.iter())
+    }
+
     pub fn insert(&mut self, key: &str, value: T) {
         let Some(values) = self.0.get_mut(key) else {
             self.0.insert(key.into(), Arc::new([value]));

@@ -161,6 +161,7 @@ fn scope_depends_on_namespaces_and_quorum() {
                 "society-builds",
                 "society-registry",
                 "society-peers",
+                "society-enrollment",
                 "a"
             ]),
             false,

@@ -91,7 +91,10 @@ fn probation_in_the_warmup_is_not_escaped() {
             stage.settle();
             assert_eq!(stage.phase(&uid), Phase::Warmup);
         }
-        assert_used(&mut stage, &uid);
+
+        let (reason, _, again) = release_and_ask(&mut stage, &uid);
+        let obstacles: &[Rule] = if is_restored { &[Rule::Cooldown] } else { &[Rule::Verdict, Rule::Cooldown] };
+        assert_eq!((reason.as_str(), &stage.obstacles(&again)[..]), ("Released", obstacles));
     }
 }
 

@@ -89,6 +89,8 @@ pub struct Cluster {
     pub guarded: BTreeSet<String>,
     /// Every record, including deleted ones.
     pub history: Vec<HatSwap>,
+    /// The bindings that the operator has let go since the policy was created. Their verdicts still apply.
+    pub removed: Vec<HatBinding>,
     /// The outcome of each binding's last record.
     pub recorded: BTreeMap<Uid, Outcome>,
     pub streams: [Vec<Event>; STREAMS],
@@ -168,6 +170,7 @@ impl Cluster {
             machines: BTreeMap::new(),
             guarded: BTreeSet::new(),
             history: vec![],
+            removed: vec![],
             recorded: BTreeMap::new(),
             streams: std::array::from_fn(|_| vec![]),
             version: 0,
@@ -226,6 +229,7 @@ impl Cluster {
     pub fn drop_policy(&mut self) {
         self.policy = None;
         self.worn_new.clear();
+        self.removed.clear();
         self.emit(Event::PolicyGone);
     }
 
@@ -234,7 +238,8 @@ impl Cluster {
         binding.metadata.resource_version = Some(self.next_version());
         let metadata = &binding.metadata;
         if metadata.deletion_timestamp.is_some() && metadata.finalizers.as_ref().is_none_or(Vec::is_empty) {
-            self.bindings.remove(uid);
+            let before = self.bindings.remove(uid).filter(|before| before.metadata.deletion_timestamp.is_some());
+            self.removed.extend(before);
             self.emit(Event::BindingGone(uid.to_owned()));
         } else {
             self.bindings.insert(uid.to_owned(), binding.clone());
@@ -262,7 +267,7 @@ impl Cluster {
         Ok(self.put_binding(&uid, binding))
     }
 
-    pub fn create_swap(&mut self, swap: HatSwap) -> Result<(), Refused> {
+    pub fn create_swap(&mut self, mut swap: HatSwap) -> Result<(), Refused> {
         let name = swap.metadata.name.clone().unwrap();
         if self.swaps.contains_key(&name) {
             return Err(Refused::AlreadyExists);
@@ -272,6 +277,7 @@ impl Cluster {
         if let (Some(outcome), Some(binding)) = (&swap.spec.outcome, &swap.spec.binding_ref) {
             self.recorded.insert(binding.uid.clone(), outcome.clone());
         }
+        swap.metadata.resource_version = Some(self.next_version());
         self.history.push(swap.clone());
         self.swaps.insert(name, swap.clone());
         self.emit(Event::Swap(Box::new(swap)));

@@ -107,10 +107,7 @@ fn goes_on(cluster: &Cluster, uid: &str, binding: &HatBinding, record: &HatSwapS
     if let (Some(named), Some(node)) = (&binding.spec.node_name, &outcome.node_name) {
         assert_eq!(named, node, "{hat_name} goes on another node than the request names");
     }
-    let latest =
-        binding.spec.verdicts.iter().filter(|verdict| verdict.by != *wearer).max_by_key(|verdict| verdict.at.0);
-    let probation = latest.is_some_and(|verdict| verdict.action == VerdictAction::Probation);
-    assert!(!cluster.calm || !probation, "{hat_name} goes on while on probation");
+    assert!(!cluster.calm || is_on_probation(cluster, binding) != Some(true), "{hat_name} goes on while on probation");
     assert!(!reaches(cluster, hat, hat_name), "{hat_name} goes on and supervises itself");
     other_wearers(cluster, uid, binding, hat);
     past(cluster, binding, hat, record);
@@ -120,6 +117,23 @@ fn goes_on(cluster: &Cluster, uid: &str, binding: &HatBinding, record: &HatSwapS
     if bound == record.occurred_at.0 {
         assert_eq!(outcome.warmup_ends_at.as_ref().unwrap().0, after(bound, warmup), "{hat_name}: its own warmup");
     }
+}
+
+/// Whether the latest verdict on the wearer with this hat, on any binding, is a probation. `None` if verdicts contradict each other within the
+/// error of the clock.
+fn is_on_probation(cluster: &Cluster, binding: &HatBinding) -> Option<bool> {
+    let wearer = &binding.spec.wearer.spiffe_id;
+    let all = cluster.bindings.values().chain(&cluster.removed);
+    let own = all.filter(|other| other.spec.hat == binding.spec.hat && other.spec.wearer.spiffe_id == *wearer);
+    let verdicts = own.flat_map(|other| &other.spec.verdicts).filter(|verdict| verdict.by != *wearer);
+
+    let latest = |action| verdicts.clone().filter(|verdict| verdict.action == action).map(|verdict| verdict.at.0).max();
+    let probation = latest(VerdictAction::Probation);
+    let restore = latest(VerdictAction::Restore);
+
+    let is_close =
+        probation.zip(restore).is_some_and(|(one, other)| one.duration_since(other).as_secs().abs() <= 1_200);
+    (!is_close && probation.max(restore) <= Some(cluster.now.wall)).then_some(probation > restore)
 }
 
 fn reaches(cluster: &Cluster, from: &Hat, name: &str) -> bool {
@@ -242,6 +256,12 @@ pub fn when_up_to_date(cluster: &Cluster, world: &World) {
             let ends = status.expires_at.as_ref().map(|ends| ends.0);
             assert!(ends.is_none_or(|ends| ends > cluster.now.wall), "{uid} is worn past its term");
             assert!(binding.metadata.deletion_timestamp.is_none(), "{uid} is deleted and still worn");
+
+            let expected = is_on_probation(cluster, binding);
+            assert!(
+                expected != Some(true) || status.phase == Phase::Probation,
+                "{uid} escapes the probation of its wearer"
+            );
         }
     }
     granted_exactly(cluster);

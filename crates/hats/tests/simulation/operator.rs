@@ -2,8 +2,9 @@
 
 use fastrand::Rng;
 use hatrack_hats::batches::batches;
+use hatrack_hats::record_cache::RecordCache;
 use hatrack_hats::throttles::Rules;
-use hatrack_hats::{Action, Moment, Plan, World, decide_at_most, decide_by};
+use hatrack_hats::{Action, Listed, Moment, Plan, World, decide_at_most, decide_by};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::cluster::{AGENT, Ceiling, Cluster, Event, GRANTS, Refused, STREAMS};
@@ -125,6 +126,32 @@ impl Operator {
         plan
     }
 
+    /// Checks that the records which the operator would evict do not change the decision.
+    fn decide_with_evictions(&self, plan: &Plan, now: Moment) {
+        let deletes = plan.actions.iter().any(|action| matches!(action, Action::Collect { .. }));
+        if self.rules != Rules::default() {
+            return;
+        }
+
+        let mut world = self.world().rebuilt();
+        let mut cache = RecordCache::keeping(1);
+        for (_, swap) in self.world().swaps() {
+            cache.arrives(&mut world, swap, Listed { bindings: true, hats: true, ..Listed::default() }, now);
+        }
+
+        // Such a world has an index, and leaves the deletion of records, and so the change of their counts, to others.
+        let comparable = |mut actions: Vec<Action>| {
+            actions.retain(|action| match action {
+                Action::Collect { .. } | Action::SetPolicyStatus { .. } => false,
+                Action::SetHatStatus { .. } => !deletes,
+                _ => true,
+            });
+            actions
+        };
+        let actions = decide_by(&world, now, self.rules).actions;
+        assert_eq!(comparable(actions), comparable(plan.actions.clone()), "an evicted record is needed");
+    }
+
     fn conclude(&mut self, plan: Plan) {
         self.world.as_mut().expect("the operator runs").conclude(plan.outlook);
     }
@@ -140,6 +167,7 @@ impl Operator {
             *seen = cluster.streams[stream].len();
         }
         let plan = self.decide(cluster.now);
+        self.decide_with_evictions(&plan, cluster.now);
         for action in &plan.actions {
             let refused = self.write(cluster, action);
             assert!(
@@ -182,6 +210,10 @@ impl Operator {
             Action::Finalize { binding } | Action::Unfinalize { binding } | Action::Delete { binding } => {
                 let now = Time(cluster.now.wall);
                 let mut object = cluster.bindings.get(binding).ok_or(Refused::NotFound)?.clone();
+                let seen = world.binding(binding).and_then(|seen| seen.metadata.resource_version.as_ref());
+                if matches!(action, Action::Unfinalize { .. }) && seen != object.metadata.resource_version.as_ref() {
+                    return Err(Refused::Conflict);
+                }
                 let finalizers = object.metadata.finalizers.get_or_insert_default();
                 match action {
                     Action::Finalize { .. } => finalizers.push(hatrack_api::hat_binding::FINALIZER.to_owned()),

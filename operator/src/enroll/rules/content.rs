@@ -4,16 +4,14 @@ use std::time::Duration;
 
 use hatrack_api::cluster_node::{Class, check_name};
 use hatrack_api::enrollment::{
-    BOOTSTRAP_CLASS_PREFIX, BOOTSTRAP_GROUP, BOOTSTRAP_NODE_PREFIX, KUBELET_USER_PREFIX, MIN_LIFETIME, USAGE,
+    ACCOUNT_GROUP, BOOTSTRAP_CLASS_PREFIX, BOOTSTRAP_GROUP, BOOTSTRAP_NODE_PREFIX, BOOTSTRAP_USER_PREFIX,
+    KUBELET_USER_PREFIX, MIN_LIFETIME, TokenAccount, USAGE,
 };
 use hatrack_api::{NODE_GROUP, NODE_USER_PREFIX};
 use hatrack_service::Period;
 
 use super::reasons::Denial;
 use crate::enroll::request::{Request, quoted};
-
-/// User names of bootstrap tokens: this prefix and the id of the token.
-const TOKEN_USER_PREFIX: &str = "system:bootstrap:";
 
 /// Group of kubelets.
 const KUBELET_GROUP: &str = "system:nodes";
@@ -36,7 +34,7 @@ pub struct Claim {
 /// The credentials with which a request was made.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AuthorizedBy {
-    /// A bootstrap token for this machine.
+    /// A token for this machine.
     Token,
     /// The kubelet of the same name.
     Kubelet,
@@ -113,8 +111,14 @@ fn authorize(request: &Request, node: &str, class: Class) -> Result<AuthorizedBy
     if let Some(own) = requester.strip_prefix(KUBELET_USER_PREFIX).filter(|_| is_in(KUBELET_GROUP)) {
         return if own == node { Ok(AuthorizedBy::Kubelet) } else { Err(another()) };
     }
-    if requester.starts_with(TOKEN_USER_PREFIX) && is_in(BOOTSTRAP_GROUP) {
+    if requester.starts_with(BOOTSTRAP_USER_PREFIX) && is_in(BOOTSTRAP_GROUP) {
         return authorize_token(request, node, class);
+    }
+    if let Some(account) = TokenAccount::of_user(requester).filter(|_| is_in(ACCOUNT_GROUP)) {
+        if request.created().is_none_or(|created| created >= account.expires) {
+            return Err(Denial::ExpiredToken(account.expires.to_string()));
+        }
+        return match_token(&account.node, account.class.as_str(), node, class);
     }
     Err(Denial::Stranger(format!("`{}`", quoted(requester))))
 }
@@ -129,11 +133,15 @@ fn authorize_token(request: &Request, node: &str, class: Class) -> Result<Author
             |words: &[&str], none: &str| if words.is_empty() { none.to_owned() } else { quoted(&words.join(", ")) };
         return Err(Denial::Token(format!("{} as {}", list(&names, "no machine"), list(&classes, "no class"))));
     };
-    if *own_name != node {
+    match_token(own_name, own_class, node, class)
+}
+
+fn match_token(own_name: &str, own_class: &str, node: &str, class: Class) -> Result<AuthorizedBy, Denial> {
+    if own_name != node {
         let requester = format!("the token of {}", quoted(own_name));
         return Err(Denial::AnotherName { requester, name: node.to_owned() });
     }
-    if *own_class != class.as_str() {
+    if own_class != class.as_str() {
         return Err(Denial::AnotherClassThanToken { configured: class.to_string(), token: quoted(own_class) });
     }
     Ok(AuthorizedBy::Token)
@@ -158,6 +166,23 @@ mod tests {
         let denial = check_content(request, MONTH).unwrap_err();
         assert_eq!(denial.reason(), reason);
         assert!(denial.to_string().contains(text), "{denial}");
+    }
+
+    #[test]
+    fn account_of_a_token_authorizes_only_its_machine_and_class_until_it_expires() {
+        let by = |name: &str| {
+            let user = format!("system:serviceaccount:society-enrollment:{name}");
+            request_by(Requester(user, vec![ACCOUNT_GROUP.to_owned()]))
+        };
+
+        let claim = check_content(&by("gpu-1.gpu-worker.abcdef.9999999999"), MONTH).unwrap();
+        assert_eq!(claim.authorized_by, AuthorizedBy::Token);
+
+        denied(&by("gpu-2.gpu-worker.abcdef.9999999999"), "AnotherName", "the token of gpu-2");
+        denied(&by("gpu-1.gpu-worker.abcdef.0"), "ExpiredToken", "1970-01-01");
+        denied(&by("default"), "Stranger", "may not request");
+        let other_class = check_content(&by("gpu-1.worker.abcdef.9999999999"), MONTH);
+        assert!(matches!(other_class, Err(Denial::AnotherClassThanToken { .. })));
     }
 
     #[test]

@@ -65,6 +65,11 @@ pub enum Denial {
         "the token is for {0}, but must be for one machine and one class: make another with `hatrack token create NAME --class CLASS`"
     )]
     Token(String),
+    /// The token was made for less than ten minutes, and these are over.
+    ///
+    /// Remedy: make another with `hatrack token create`.
+    #[error("the token has expired at {0}: make another with `hatrack token create NAME --class CLASS`")]
+    ExpiredToken(String),
     /// The annotation `society.zeta.io/hardware-id` is missing or invalid.
     ///
     /// Remedy: update the agent.
@@ -164,6 +169,7 @@ impl Denial {
             Self::Revoked(_) => "Revoked",
             Self::AnotherMachine { .. } => "AnotherMachine",
             Self::HeldElsewhere { .. } => "HeldElsewhere",
+            Self::ExpiredToken(_) => "ExpiredToken",
             Self::UsedToken(_) => "UsedToken",
             Self::NoAccess(_) => "NoAccess",
             Self::Removed(_) => "Removed",

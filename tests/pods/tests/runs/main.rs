@@ -7,6 +7,7 @@ mod devices;
 mod ends;
 mod faults;
 mod lab;
+mod streams;
 mod usage;
 
 use std::process::ExitCode;
@@ -44,6 +45,7 @@ fn main() -> ExitCode {
         faults::deleted_job_does_not_start_again,
         faults::cut_off_machine_stops_the_run_and_it_starts_nowhere_else,
         faults::runs_end_without_the_api_server,
+        streams::streams_outlast_a_person_but_not_the_api_server,
         faults::reboot_ends_the_run,
         usage::examples_run_with_the_controller_in_its_pod,
     ];

@@ -50,8 +50,11 @@ impl ControlPlane {
     /// When the API server refuses.
     pub async fn revoke_token(&self, token: &BootstrapToken) -> Result<()> {
         let secrets: Api<Secret> = Api::namespaced(self.admin().await?, TOKENS);
-        let deleted = secrets.delete(&token.secret, &DeleteParams::default()).await;
-        deleted.map(drop).map_err(Error::api(format!("delete {}", token.secret)))
+        match secrets.delete(&token.secret, &DeleteParams::default()).await {
+            // The operator revokes a token that was used.
+            Err(kube::Error::Api(status)) if status.is_not_found() => Ok(()),
+            deleted => deleted.map(drop).map_err(Error::api(format!("delete {}", token.secret))),
+        }
     }
 
     /// Lets everybody read the address and the authority of this cluster, as kubeadm does.

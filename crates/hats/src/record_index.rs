@@ -1,0 +1,60 @@
+//! `swapIndex` in the status of the policy: the few records that a client has to read, in a cluster that has too many to list.
+
+use std::collections::BTreeSet;
+
+use hatrack_api::hat::SuccessionPolicy;
+use hatrack_api::hat_policy::SwapsOfHat;
+use hatrack_api::{Hat, HatSwap};
+use jiff::Timestamp;
+
+use crate::lifecycle::{Cause, cause, ends_a_term, starts_a_cooldown};
+use crate::moment::seconds_after;
+use crate::objects::name_of;
+use crate::request::Limits;
+use crate::succession::{self, LOOK_BACK};
+use crate::world::World;
+
+/// As many as `hatrack hats HAT` shows.
+pub(crate) const NEWEST_OF_A_HAT: usize = 5;
+
+/// Number of ends of terms and of successions, from which a client tells whose place a request takes.
+const SUCCESSIONS: usize = 16;
+
+/// Limits of the whole index, as in the schema. Beyond them there is none, and clients list all records.
+const MAX_HATS: usize = 256;
+const MAX_NAMES: usize = 2048;
+
+pub(crate) fn of(world: &World, now: Timestamp) -> Option<Vec<SwapsOfHat>> {
+    world.evicted_swaps()?;
+
+    let index: Vec<SwapsOfHat> =
+        world.hats().map(|hat| of_hat(world, hat, now)).filter(|entry| !entry.names.is_empty()).collect();
+    let names: usize = index.iter().map(|entry| entry.names.len()).sum();
+
+    (index.len() <= MAX_HATS && names <= MAX_NAMES).then_some(index)
+}
+
+fn of_hat(world: &World, hat: &Hat, now: Timestamp) -> SwapsOfHat {
+    let name = name_of(&hat.metadata);
+    let records = || world.records.of_hat(name);
+    let mut needed: Vec<&HatSwap> = records().take(NEWEST_OF_A_HAT).collect();
+
+    let cooldown = Limits::of(Some(hat), world.policy().map(|policy| &policy.spec)).cooldown;
+    let recent = records().take_while(|swap| seconds_after(swap.spec.occurred_at.0, cooldown) > now);
+    let mut wearers = BTreeSet::new();
+    needed.extend(recent.filter(|swap| starts_a_cooldown(&swap.spec) && wearers.insert(&swap.spec.wearer.spiffe_id)));
+
+    if succession::policy(hat) == SuccessionPolicy::None {
+        needed.extend(records().find(|swap| ends_a_term(&swap.spec)));
+    }
+    if hat.spec.max_wearers.is_some() {
+        let passes_on = |swap: &&HatSwap| matches!(cause(&swap.spec), Some(Cause::TermEnded | Cause::Succeeded));
+        needed.extend(records().take(LOOK_BACK).filter(passes_on).take(SUCCESSIONS));
+    }
+
+    let names: BTreeSet<&str> = needed.iter().map(|swap| name_of(&swap.metadata)).collect();
+    let mut entry = SwapsOfHat::default();
+    name.clone_into(&mut entry.hat);
+    entry.names = names.into_iter().map(str::to_owned).collect();
+    entry
+}
