@@ -7,13 +7,11 @@ unit=$1
 property() { systemctl show --value --property="$1" -- "$unit"; }
 
 [ "$(property LoadState)" = loaded ] || skip "systemd has no unit $unit: correct hatrack.ops.operations.restart.arguments"
-# systemd has several names for a unit, and a rule of the keeper that holds one of them must hold them all. So the fullest name that is enabled counts.
+# A rule of the keeper that holds a unit must hold its aliases too, which the keeper cannot know. It does know that `k3s` is `k3s.service`.
 id=$(property Id)
-for name in "$id" "$unit.service"; do
-  if [ "$unit" != "$id" ] && [[ " $id $(property Names) " = *" $name "* ]] && is_allowed "$name"; then
-    skip "$unit is another name of $name: ask for restart:$name"
-  fi
-done
+if [ "$unit" != "$id" ] && [ "$unit.service" != "$id" ] && is_allowed "$id"; then
+  skip "$unit is another name of $id: ask for restart:$id"
+fi
 [ -z "$(property Job)" ] || skip "$unit is starting or stopping: wait for that"
 # k3s is stopped by hand to restore etcd, for example.
 [ "$(property ActiveState)" != inactive ] || skip "$unit was stopped on purpose: root starts it with systemctl"

@@ -18,11 +18,10 @@ use crate::view::ops;
 pub async fn ask(target: &OpTarget, options: &AskOp, printer: &Printer) -> Result<Exit> {
     let mut route = Route::open(target).await?;
     let status = route.status().await?;
-    let scope = with_full_name(&options.scope, &status);
-    let sender = Sender::find(&options.order.signing, &status, &scope, printer).await?;
+    let sender = Sender::find(&options.order.signing, &status, &options.scope, printer).await?;
     show_workspace(&route, &status, printer);
     let id = uuid::Uuid::new_v4().simple().to_string().parse()?;
-    let mut claims = claims(&status, &id, &scope, &options.why);
+    let mut claims = claims(&status, &id, &options.scope, &options.why);
     if let Some(state) = &options.state {
         claims.expected_state_version.clone_from(state);
     }
@@ -33,19 +32,6 @@ pub async fn ask(target: &OpTarget, options: &AskOp, printer: &Printer) -> Resul
         outcome::send(&mut route, &sender.ask(claims.clone()).await?, &id, &options.order, printer).await?
     };
     outcome::report(target, &claims, reply, &options.order, printer)
-}
-
-/// A machine that takes `restart:k3s.service` skips `restart:k3s`, so that no rule is evaded by the short name. This asks for the full one.
-fn with_full_name(scope: &Action, status: &Status) -> Action {
-    let text = scope.to_string();
-    let Some(unit) = text.strip_prefix("restart:").filter(|unit| !unit.contains('.')) else { return scope.clone() };
-
-    let restart = status.operations.iter().find(|(name, _)| name.as_str() == "restart");
-    let takes =
-        |name: &str| restart.is_some_and(|(_, restart)| restart.arguments.iter().any(|glob| glob.matches(name)));
-    let takes_both = takes(unit) && takes(&format!("{unit}.service"));
-
-    format!("{text}.service").parse().ok().filter(|_| takes_both).unwrap_or_else(|| scope.clone())
 }
 
 pub async fn sign(target: &OpTarget, options: &SignOp, printer: &Printer) -> Result<Exit> {

@@ -97,6 +97,18 @@ fn is_for(machines: Option<&[Glob]>, machine: &Name) -> bool {
     machines.is_none_or(|machines| any_matches(machines, machine.as_str()))
 }
 
+/// To systemd, `k3s` is `k3s.service`. This turns the scope of a restart for one into that for the other.
+fn other_spelling(scope: &str) -> Option<String> {
+    const OTHER_TYPES: [&str; 10] =
+        ["automount", "device", "mount", "path", "scope", "slice", "socket", "swap", "target", "timer"];
+
+    match scope.strip_prefix("restart:")?.rsplit_once('.') {
+        Some((name, "service")) => Some(format!("restart:{name}")),
+        Some((_, suffix)) if OTHER_TYPES.contains(&suffix) => None,
+        Some(_) | None => Some(format!("{scope}.service")),
+    }
+}
+
 impl Policy {
     /// Judges a request. `confirm` says why a condition is not met or not known.
     pub async fn judge(
@@ -130,9 +142,11 @@ impl Policy {
 
     fn manual(&self, machine: &Name, scope: &str) -> Option<&Glob> {
         let rules = self.require_manual.iter().filter(|rule| is_for(rule.machines.as_deref(), machine));
-        // To systemd, `k3s` is `k3s.service`.
-        let short = scope.strip_suffix(".service").filter(|scope| scope.starts_with("restart:")).unwrap_or(scope);
-        rules.flat_map(|rule| &rule.scopes).find(|glob| glob.matches(scope) || glob.matches(short))
+        let other = other_spelling(scope);
+
+        rules
+            .flat_map(|rule| &rule.scopes)
+            .find(|glob| glob.matches(scope) || other.as_ref().is_some_and(|other| glob.matches(other)))
     }
 
     /// Rules that cannot work on a machine, each with its remedy.

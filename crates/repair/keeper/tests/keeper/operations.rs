@@ -112,23 +112,16 @@ async fn another_name_of_a_unit_does_not_get_past_require_manual() {
     for name in ["k3s.service", "k3s"] {
         host.assert_output(&format!("otto op ask restart:{name} --why x"), 1, "Held for a person").await;
     }
-    host.assert_output("otto op ask restart:kube.service --why x", 1, "is another name of k3s.service").await;
-    // Another client need not ask for the full name.
-    host.ok("systemctl restart hatrack-op-restart@k3s.service || true").await;
+    for name in ["kube", "kube.service"] {
+        host.assert_output(&format!("otto op ask restart:{name} --why x"), 1, "is another name of k3s.service").await;
+    }
     assert_eq!(run(), before);
 
-    host.assert_output("hatrack op ask restart:k3s --why x", 0, "Done").await;
-    assert_ne!(run(), before);
-
-    // The configuration does not allow the Id.
-    for (arguments, name) in [("k3s", "k3s"), ("kube.*", "kube.service"), ("kube*", "kube.service")] {
+    // The short name of the Id is no alias. An alias works if the configuration does not allow the Id.
+    for (arguments, name) in [("k3s*", "k3s"), ("k3s", "k3s"), ("kube.*", "kube.service"), ("kube*", "kube")] {
         let (before, variables) = (run(), format!("STEADY=0 ARGUMENTS={arguments}"));
         host.operation("restart", "usb-cycle", "modules/repair/operations/restart.sh", &variables);
-        host.ok(&format!("systemctl restart hatrack-op-restart@{name}.service")).await;
+        host.assert_output(&format!("hatrack op ask restart:{name} --why x"), 0, "Done").await;
         assert_ne!(run(), before);
     }
-
-    let before = run();
-    host.ok("systemctl restart hatrack-op-restart@kube.service || true").await;
-    assert_eq!(run(), before);
 }

@@ -15,6 +15,19 @@ auto-sign = [
 ]";
 
 #[test]
+fn manual_rule_for_a_service_holds_its_short_name_and_no_other_type_of_unit() {
+    let policy: Policy = toml::from_str(&POLICY.replace("restart:adb", "restart:*.service")).unwrap();
+
+    for (scope, is_held) in [("restart:adb", true), ("restart:a.b", true), ("restart:adb.socket", false)] {
+        let machine = "control-1".parse().unwrap();
+        let action = scope.parse().unwrap();
+        let judgement = policy.judge("persona:otto", &machine, &action, async |_| Ok(())).now_or_never().unwrap();
+
+        assert_eq!(matches!(judgement, Judgement::Hold(_)), is_held, "{scope}");
+    }
+}
+
+#[test]
 fn manual_rules_come_first_and_no_match_holds() {
     let policy: Policy = toml::from_str(POLICY).unwrap();
     let (sign, hold) =
