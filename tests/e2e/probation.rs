@@ -58,3 +58,33 @@ async fn wearer_on_probation_gets_no_authority_by_asking_again() {
     office.until_printed("eve", "kubectl get hatpolicy default -o jsonpath={.status.verdicts}", str::is_empty).await;
     assert_eq!(admissions().await, before);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restore_finds_its_wearer_after_the_name_was_taken_and_the_namespace_deleted() {
+    let office = Office::open().await;
+    office.ok("admin", "hatrack person add eve --admin --write-kubeconfig eve").await;
+    let on_probation = "kubectl get hatpolicy default -o jsonpath={.status.verdicts[*].wearer}";
+
+    let mut uids = Vec::new();
+    for user in ["bob", "cy"] {
+        office.ok("admin", &format!("hatrack person add {user} --wear reader -n farm --write-kubeconfig {user}")).await;
+        office.until(user, "hatrack wear reader --name w1", 0).await;
+        office.until("eve", "hatrack verdict w1 probation -n farm", 0).await;
+        office.until_printed("eve", on_probation, |text| text.contains(user)).await;
+
+        uids.push(office.ok(user, "kubectl get hatbinding w1 -o jsonpath={.metadata.uid}").await);
+        if user == "bob" {
+            office.ok(user, "kubectl delete hatbinding w1").await;
+        }
+    }
+    office
+        .assert_output("eve", "hatrack verdict w1 restore -n farm", 1, &["whose probation", &uids[0], &uids[1]])
+        .await;
+
+    office.ok("eve", &format!("hatrack verdict {} restore -n farm", uids[1])).await;
+    office.until_printed("eve", on_probation, |text| text == "spiffe://cluster.local/people/bob").await;
+
+    office.ok("admin", "kubectl delete namespace farm").await;
+    office.assert_output("eve", "hatrack verdict w1 restore -n farm", 0, &["people/bob is no longer"]).await;
+    office.until_printed("eve", on_probation, str::is_empty).await;
+}

@@ -1,17 +1,20 @@
 //! `hatrack verdict`.
 
+mod known;
+
+use hatrack_api::HatBinding;
 use hatrack_api::hat_binding::{DeviceCount, Verdict as Entry, VerdictAction};
 use hatrack_api::hat_policy::WearerVerdict;
-use hatrack_api::{HatBinding, HatPolicy, hat_policy};
 use hatrack_hats::supervision::current_verdict;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 
+use self::known::{Known, Target};
 use crate::args::Verdict;
 use crate::clock;
 use crate::cluster::request::HatRequest;
-use crate::cluster::{Cluster, kubernetes, missing_binding};
+use crate::cluster::{Cluster, missing_binding};
 use crate::errors::CommandError;
 use crate::exit::Exit;
 use crate::hints::cluster_options;
@@ -19,8 +22,8 @@ use crate::identity;
 use crate::output::Printer;
 use crate::view::{bindings, wearer};
 
-/// A verdict that is dated more seconds ahead is meant for later, and does not delay a new one.
-const MAX_AHEAD: i64 = 60;
+/// A namespace that cannot be deleted.
+const LASTING_NAMESPACE: &str = "default";
 
 pub async fn run(options: &Verdict, printer: &Printer) -> anyhow::Result<Exit> {
     let cluster = Cluster::open(&options.cluster).await?;
@@ -28,13 +31,21 @@ pub async fn run(options: &Verdict, printer: &Printer) -> anyhow::Result<Exit> {
     let action = options.action.0;
 
     let namespace = options.binding.namespace.as_deref().unwrap_or_else(|| cluster.namespace());
-    let known = Known::read(&cluster, namespace).await?;
-    let (target, is_temporary) = match known.probation_of_deleted(namespace, &options.binding.name) {
-        Some(probation) if action == VerdictAction::Restore => match known.other_binding(probation) {
-            Some(other) => (Some(other.clone()), false),
-            None => (Some(request_for(&cluster, probation).await?), true),
-        },
-        _ => (None, false),
+    let known = match Known::read(&cluster, namespace).await {
+        // Only the report of a revocation needs it.
+        Err(_) if action == VerdictAction::Revoke => Known::default(),
+        known => known?,
+    };
+
+    let target = match action {
+        VerdictAction::Restore => known.target_of_restore(namespace, &options.binding.name)?,
+        VerdictAction::Probation | VerdictAction::Revoke => Target::Named,
+    };
+    let is_temporary = matches!(target, Target::Nowhere(_));
+    let target = match target {
+        Target::Named => None,
+        Target::Other(binding) => Some(binding.clone()),
+        Target::Nowhere(probation) => Some(request_for(&cluster, probation).await?),
     };
     let name = target.as_ref().map_or_else(|| options.binding.name.clone(), ResourceExt::name_any);
     let namespace = target.as_ref().and_then(ResourceExt::namespace).unwrap_or_else(|| namespace.to_owned());
@@ -70,14 +81,22 @@ async fn request_for(cluster: &Cluster, probation: &WearerVerdict) -> Result<Hat
     let WearerVerdict { wearer, hat, binding_ref, .. } = probation;
     let request = HatRequest {
         namespace: binding_ref.namespace.clone(),
-        name: Some(binding_ref.name.clone()),
         hat: hat.clone(),
         spiffe_id: wearer.clone(),
         devices: vec![DeviceCount { name: "only-for-a-verdict".to_owned(), count: 1 }],
         ..HatRequest::default()
     };
 
-    cluster.request(&request).await.map_err(|error| {
+    // The namespace may have gone with the binding.
+    let made = match cluster.request(&request).await {
+        Err(first) => {
+            let elsewhere = HatRequest { namespace: LASTING_NAMESPACE.to_owned(), ..request };
+            cluster.request(&elsewhere).await.map_err(|_| first)
+        }
+        made => made,
+    };
+
+    made.map_err(|error| {
         let who = wearer::short(wearer);
         let message = format!("{who} is still on probation with {hat}, and has no binding that could take the verdict");
         let hint = format!(
@@ -85,69 +104,6 @@ async fn request_for(cluster: &Cluster, probation: &WearerVerdict) -> Result<Hat
         );
         CommandError::refused(message, hint).caused_by(error)
     })
-}
-
-/// The bindings and verdicts that the supervisor may read.
-struct Known {
-    bindings: Vec<HatBinding>,
-    /// Whether these are the bindings of all namespaces.
-    is_complete: bool,
-    /// Whether they include those of the named one.
-    has_namespace: bool,
-    copies: Vec<WearerVerdict>,
-}
-
-impl Known {
-    async fn read(cluster: &Cluster, namespace: &str) -> anyhow::Result<Self> {
-        let all = kubernetes::unless_forbidden(cluster.bindings(None).await)?;
-        let is_complete = all.is_some();
-        let bindings = match all {
-            Some(all) => Some(all),
-            None => kubernetes::unless_forbidden(cluster.bindings(Some(namespace)).await)?,
-        };
-
-        let policy = kubernetes::unless_forbidden(cluster.get::<HatPolicy>(hat_policy::NAME).await)?.flatten();
-        let copies = policy.and_then(|policy| policy.status).unwrap_or_default().verdicts;
-
-        Ok(Self { has_namespace: bindings.is_some(), bindings: bindings.unwrap_or_default(), is_complete, copies })
-    }
-
-    fn bindings_of<'a>(&'a self, wearer: &'a str, hat: &'a str) -> impl Iterator<Item = &'a HatBinding> {
-        self.bindings.iter().filter(move |binding| binding.spec.wearer.spiffe_id == wearer && binding.spec.hat == hat)
-    }
-
-    /// The probation that has outlasted the binding of this name.
-    fn probation_of_deleted(&self, namespace: &str, name: &str) -> Option<&WearerVerdict> {
-        let exists = self
-            .bindings
-            .iter()
-            .any(|binding| binding.namespace().as_deref() == Some(namespace) && binding.name_any() == name);
-        let mut named =
-            self.copies.iter().filter(|copy| copy.binding_ref.namespace == namespace && copy.binding_ref.name == name);
-
-        named.find(|copy| copy.action == VerdictAction::Probation).filter(|_| self.has_namespace && !exists)
-    }
-
-    /// Any binding of the wearer for the hat can end a probation. The supervisor is most likely to have access in the same namespace.
-    fn other_binding<'a>(&'a self, probation: &'a WearerVerdict) -> Option<&'a HatBinding> {
-        let others = self.bindings_of(&probation.wearer, &probation.hat);
-
-        others.min_by_key(|other| other.namespace().as_ref() != Some(&probation.binding_ref.namespace))
-    }
-
-    /// Verdicts have whole seconds. A supervisor has at most one in a second, and a new one must follow those that it is to overrule.
-    fn second_for(&self, action: VerdictAction, binding: &HatBinding, me: &str, now: i64) -> i64 {
-        let wearer = &binding.spec.wearer.spiffe_id;
-        let hat = &binding.spec.hat;
-
-        let given = self.bindings_of(wearer, hat).chain([binding]).flat_map(|other| &other.spec.verdicts);
-        let copied = self.copies.iter().filter(|copy| copy.wearer == *wearer && copy.hat == *hat);
-        let all = given.map(|verdict| &verdict.at).chain(copied.map(|copy| &copy.at));
-        let own = binding.spec.verdicts.iter().filter(|verdict| verdict.by == me).map(|verdict| &verdict.at);
-
-        let earlier = own.chain(all.filter(|_| action != VerdictAction::Revoke)).map(|at| at.0.as_second());
-        earlier.filter(|at| *at <= now + MAX_AHEAD).fold(now, |second, at| second.max(at + 1))
-    }
 }
 
 fn report(options: &Verdict, judged: &HatBinding, known: &Known, printer: &Printer) {
@@ -183,6 +139,6 @@ fn report(options: &Verdict, judged: &HatBinding, known: &Known, printer: &Print
         printer.note(&format!("{who} still has {name} ({phase}): `hatrack verdict {name} revoke {place}` ends it"));
     }
     if !known.is_complete {
-        printer.note(&format!("you may not list all bindings, so {who} may have others for {hat}"));
+        printer.note(&format!("not all bindings could be listed, so {who} may have others for {hat}"));
     }
 }

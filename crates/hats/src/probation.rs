@@ -97,7 +97,12 @@ fn given_on(binding: &HatBinding) -> impl Iterator<Item = WearerVerdict> {
 }
 
 fn copies(world: &World) -> &[WearerVerdict] {
-    world.policy().and_then(|policy| policy.status.as_ref()).map_or(&[], |status| &status.verdicts)
+    &world.copied_verdicts
+}
+
+/// When the next of the copied verdicts takes effect.
+pub(crate) fn next_copy(world: &World, now: Timestamp) -> Option<Timestamp> {
+    copies(world).iter().map(|copy| copy.at.0).filter(|at| *at > now).min()
 }
 
 /// The verdicts that belong in the status of the policy. Those for which it has no room stay in their bindings.

@@ -17,6 +17,9 @@ use crate::world::World;
 /// As many as `hatrack hats HAT` shows.
 pub(crate) const NEWEST_OF_A_HAT: usize = 5;
 
+/// Number of the newest cooldowns, whose wearers may ask again before the index follows. Of the others, it has those with a request.
+const COOLDOWNS: usize = 8;
+
 /// Number of ends of terms and of successions, from which a client tells whose place a request takes.
 const SUCCESSIONS: usize = 16;
 
@@ -42,7 +45,14 @@ fn of_hat(world: &World, hat: &Hat, now: Timestamp) -> SwapsOfHat {
     let cooldown = Limits::of(Some(hat), world.policy().map(|policy| &policy.spec)).cooldown;
     let recent = records().take_while(|swap| seconds_after(swap.spec.occurred_at.0, cooldown) > now);
     let mut wearers = BTreeSet::new();
-    needed.extend(recent.filter(|swap| starts_a_cooldown(&swap.spec) && wearers.insert(&swap.spec.wearer.spiffe_id)));
+    for swap in recent.filter(|swap| starts_a_cooldown(&swap.spec)) {
+        let wearer = &swap.spec.wearer.spiffe_id;
+        let has_request = || world.live_of(wearer).filter_map(|id| world.bound(id)).any(|live| live.spec.hat == name);
+
+        if wearers.insert(wearer) && (wearers.len() <= COOLDOWNS || has_request()) {
+            needed.push(swap);
+        }
+    }
 
     if succession::policy(hat) == SuccessionPolicy::None {
         needed.extend(records().find(|swap| ends_a_term(&swap.spec)));

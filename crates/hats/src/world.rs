@@ -30,6 +30,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hatrack_api::hat_binding::{HatBinding, HatBindingStatus};
+use hatrack_api::hat_policy::WearerVerdict;
 use hatrack_api::{Hat, HatPolicy, HatSwap};
 use imbl::{OrdMap, OrdSet, Vector};
 use jiff::Timestamp;
@@ -66,6 +67,8 @@ pub struct World {
     pub(crate) bindings: OrdMap<Id, Arc<HatBinding>>,
     pub(crate) nodes: OrdMap<Name, Arc<NodeView>>,
     pub(crate) policy: Option<Arc<HatPolicy>>,
+    /// The verdicts in the last status that a policy had. They pass to a policy that replaces it.
+    pub(crate) copied_verdicts: Arc<[WearerVerdict]>,
     pub(crate) ceilings: Ceilings,
     pub(crate) records: Records,
     pub(crate) grants: OrdMap<(Id, Scope), Arc<Grant>>,
@@ -135,6 +138,7 @@ impl World {
         }
         world.work.add_everything();
         Self {
+            copied_verdicts: Arc::clone(&self.copied_verdicts),
             ceilings: self.ceilings.clone(),
             grants: self.grants.clone(),
             status_written: self.status_written.clone(),

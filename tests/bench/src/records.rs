@@ -33,6 +33,8 @@ const SETTLE: Duration = Duration::from_secs(5);
 
 pub(crate) async fn measure(table: &mut Table, plane: &ControlPlane, wearers: u32) -> Result<()> {
     let society = Society::install(plane, Wearer::Person).await?;
+    // Each wearer is then in a cooldown, and the request waits for its own.
+    society.policy(&json!({"throttles": {"cooldownSeconds": 86_400}})).await?;
     let request = json!({"metadata": {"name": "waiting"}, "spec": {"hat": HAT, "wearer": wearer(0)}});
     create(Api::<HatBinding>::namespaced(society.admin().clone(), NAMESPACE), request).await?;
 
@@ -109,12 +111,12 @@ fn wearer(number: u32) -> Value {
     json!({"spiffeID": format!("spiffe://cluster.local/people/p{number}")})
 }
 
-/// The beginning or the end of a run. A million of them fill most of a year.
+/// The beginning or the end of a run. The first runs are the newest, and a million records fill most of a year.
 fn record(number: u32, wearers: u32, now: Timestamp) -> Value {
     let run = number / 2;
     // Names are in another order than times, as with the random UIDs of an API server.
     let uid = format!("{:08x}-0000-4000-8000-000000000000", run.reverse_bits());
-    let at = now - SignedDuration::from_hours(360 * 24) + SignedDuration::from_secs(30 * i64::from(number));
+    let at = now - SignedDuration::from_secs(60 * i64::from(run + 1) - 30 * i64::from(number % 2));
 
     let (event, reason, outcome) = if number.is_multiple_of(2) {
         ("SwapOn", "Admitted", json!({"phase": "Active", "nodeName": "gpu-1", "devices": ["gpu-0"], "boundAt": at}))

@@ -13,7 +13,7 @@ use crate::authority::grants;
 use crate::lifecycle::{is_true, set_condition};
 use crate::objects::name_of;
 use crate::types::{Grant, Grantee, Scope};
-use crate::world::{HatWearers, Id, Name};
+use crate::world::{HatWearers, Id, Name, WorkItem};
 use crate::{new_hats, probation, quorum, record_index, retention, supervision};
 
 /// Maximum length of `currentWearers` in the status of a hat, as in the schema.
@@ -135,6 +135,12 @@ impl Decision {
         if status != known {
             let status = HatPolicyStatus { last_reconciled_at: Some(Time(self.now.wall)), ..status };
             self.act(Action::SetPolicyStatus { status: Box::new(status) });
+        }
+
+        // The wearer may have no binding that would wake the operator.
+        self.world.work.start(WorkItem::PolicyStatus);
+        if let Some(next) = probation::next_copy(&self.world, self.now.wall) {
+            self.wake_at(next);
         }
     }
 }

@@ -56,10 +56,11 @@ impl World {
 
     fn put_policy_status(&mut self, status: &HatPolicyStatus) {
         let Some(policy) = &mut self.policy else { return };
-        let before = Arc::make_mut(policy).status.replace(status.clone()).unwrap_or_default();
+        Arc::make_mut(policy).status = Some(status.clone());
 
-        if before.verdicts != status.verdicts {
-            for verdict in before.verdicts.iter().chain(&status.verdicts) {
+        if *self.copied_verdicts != *status.verdicts {
+            let before = std::mem::replace(&mut self.copied_verdicts, status.verdicts.as_slice().into());
+            for verdict in before.iter().chain(&status.verdicts) {
                 self.invalidate_probation(&verdict.wearer);
             }
         }

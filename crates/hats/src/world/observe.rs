@@ -83,6 +83,9 @@ impl World {
             if known.is_none_or(|known| known.spec != policy.spec || used_status(known) != used_status(&policy)) {
                 self.work.add_everything();
             }
+            if let Some(status) = &policy.status {
+                self.copied_verdicts = status.verdicts.as_slice().into();
+            }
             self.policy = Some(Arc::new(policy));
         }
         news

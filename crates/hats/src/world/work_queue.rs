@@ -62,6 +62,8 @@ pub(crate) enum WorkItem {
     Step(QueueKey, Step),
     Uid(Id, UidTask),
     Name(Name, NameTask),
+    /// Every decision updates it, so it is never queued, and only has a deadline.
+    PolicyStatus,
 }
 
 /// When an item is due, on either clock.
@@ -212,6 +214,7 @@ impl WorkQueue {
                 WorkItem::Step(key, _) => self.add_steps(key, &Step::ALL),
                 WorkItem::Uid(id, task) => self.add_uid(task, &id),
                 WorkItem::Name(name, task) => self.add_name(task, &name),
+                WorkItem::PolicyStatus => {}
             }
         }
     }

@@ -1,6 +1,7 @@
 //! Probation holds a wearer with a hat, whichever binding has the verdict.
 
 use hatrack_api::hat_binding::Phase;
+use hatrack_api::{HatPolicy, HatPolicySpec};
 use hatrack_hats::throttles::Rule;
 use hatrack_hats::{Action, Listed, Uid, decide, decide_endings, probation};
 use serde_json::json;
@@ -150,4 +151,56 @@ fn a_deletion_does_not_forestall_a_revocation_and_its_cooldown() {
 
     assert_eq!(stage.held_by(&new), Some(Rule::Cooldown));
     assert_eq!(stage.world.tally("repair").revoked, 1);
+}
+
+#[test]
+fn it_passes_to_a_policy_that_replaces_the_old_one() {
+    let (mut stage, first) = worn();
+    stage.judge(&first, "ada", "Probation");
+    stage.delete(&first);
+    stage.settle();
+
+    stage.world.forget_policy();
+    stage.settle();
+    stage.world.observe_policy(HatPolicy::new("default", HatPolicySpec::default()));
+    let new = stage.ask("repair", "bob");
+
+    assert_eq!((stage.held_by(&new), copies(&stage)), (Some(Rule::Verdict), 1));
+}
+
+#[test]
+fn a_restore_for_later_wakes_the_operator_although_no_binding_is_left() {
+    let (mut stage, first) = worn();
+    let verdicts = json!([
+        {"by": spiffe("ada"), "action": "Probation", "at": "2026-01-01T12:00:00Z"},
+        {"by": spiffe("ada"), "action": "Restore", "at": "2026-01-01T12:01:00Z"},
+    ]);
+    stage.change(&first, |binding| binding.spec.verdicts = serde_json::from_value(verdicts).unwrap());
+    stage.delete(&first);
+    stage.settle();
+
+    let wake_at = decide(&stage.world, stage.now).wake_at;
+    stage.pass(60);
+    assert_eq!(wake_at, Some(stage.now));
+
+    stage.settle();
+    assert_eq!((copies(&stage), decide(&stage.world, stage.now).wake_at), (0, None));
+}
+
+/// Runs of one wearer overlap on purpose, so only a limit on places forces a pause.
+#[test]
+fn a_second_binding_bridges_a_cooldown_only_if_the_hat_has_a_place_for_it() {
+    for (places, held_by) in [(2, None), (1, Some(Rule::Cooldown))] {
+        let mut stage = Stage::new();
+        stage.hat("repair", json!({"termSeconds": 60, "maxWearers": places, "throttles": {"cooldownSeconds": 60}}));
+        stage.ask("repair", "bob");
+        stage.settle();
+
+        stage.pass(59);
+        let second = stage.ask("repair", "bob");
+        stage.settle();
+        stage.pass(1);
+
+        assert_eq!(stage.held_by(&second), held_by);
+    }
 }

@@ -163,3 +163,18 @@ fn wearers_whose_cooldown_is_long_over_take_no_room() {
 
     assert_eq!(deliver(&mut stage, &mut RecordCache::keeping(10), &records), 20);
 }
+
+#[test]
+fn the_index_does_not_grow_with_the_wearers_in_a_cooldown() {
+    let mut stage = stage();
+    let mut records = history(&stage, 3000);
+    for (number, record) in records.iter_mut().enumerate() {
+        record.spec.wearer.spiffe_id = spiffe(&format!("job-{}", number / 2));
+    }
+    deliver(&mut stage, &mut RecordCache::keeping(10), &records);
+    stage.ask("repair", "job-7");
+    stage.settle();
+
+    let index = stage.world.policy().unwrap().status.clone().unwrap().swap_index.unwrap();
+    assert!(index[0].names.len() < 20 && index[0].names.contains(&"old7-2".to_owned()), "{index:?}");
+}
