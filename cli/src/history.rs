@@ -67,7 +67,7 @@ pub async fn usage(cluster: &Cluster, filter: &HistoryFilter) -> Result<Usage> {
     let existing = sources::existing_bindings(cluster).await?;
     let (records, source) = sources::all_records(cluster).await?;
     let until = filter.until.map_or(now, |until| until.min(now));
-    let (sums, incomplete) = usage::sum(&records, &existing, filter, until);
+    let (sums, incomplete) = usage::sum(&records, &existing, filter, until, source.complete_since);
     let is_complete = incomplete == 0 && source.complete_since <= filter.since;
 
     Ok(Usage {

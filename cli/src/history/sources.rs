@@ -81,7 +81,7 @@ pub async fn all_records(cluster: &Cluster) -> Result<(Vec<Record>, Source)> {
         None => "they are kept for the policy's swapRetentionDays".to_owned(),
     };
     let source = Source::new("records", records.iter().map(|record| record.time), kept);
-    Ok((records, Source { complete_since: complete_since(policy.as_ref(), clock::now()), ..source }))
+    Ok((records, Source { complete_since: complete_since(policy.as_ref(), source.oldest, clock::now()), ..source }))
 }
 
 /// `None` also if the user may not read it.
@@ -90,11 +90,13 @@ pub async fn policy(cluster: &Cluster) -> Result<Option<HatPolicy>> {
 }
 
 /// The status remembers a shorter retention of the past. An older operator does not write it, so the present one counts too.
-fn complete_since(policy: Option<&HatPolicy>, now: Timestamp) -> Option<Timestamp> {
+fn complete_since(policy: Option<&HatPolicy>, oldest: Option<Timestamp>, now: Timestamp) -> Option<Timestamp> {
     let Some(policy) = policy else { return now.checked_sub(SHORTEST_RETENTION).ok() };
 
     let horizon = retention::horizon(policy, now);
-    let is_younger = policy.creation_timestamp().is_some_and(|created| created.0 > horizon);
+    // A record from before the policy shows that this has replaced another, whose status is lost.
+    let created = policy.creation_timestamp().map(|time| time.0);
+    let is_younger = created.is_some_and(|created| created > horizon && oldest.is_none_or(|oldest| oldest >= created));
     let noted = policy.status.as_ref().and_then(|status| status.swaps_complete_since.as_ref()).map(|time| time.0);
 
     noted.max(Some(horizon).filter(|_| !is_younger))
@@ -141,4 +143,22 @@ pub async fn existing_bindings(cluster: &Cluster) -> Result<Existing> {
     let at = clock::now();
     let bindings = unless_forbidden(cluster.bindings(None).await)?;
     Ok(Existing { at, uids: bindings.map(|bindings| bindings.iter().filter_map(ResourceExt::uid).collect()) })
+}
+
+#[cfg(test)]
+mod tests {
+    use hatrack_api::HatPolicySpec;
+    use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+    use super::*;
+
+    #[test]
+    fn a_young_policy_vouches_only_for_a_cluster_without_older_records() {
+        let day = |number: i64| Timestamp::from_second(number * 86_400).unwrap();
+        let mut policy = HatPolicy::new("default", HatPolicySpec::default());
+        policy.metadata.creation_timestamp = Some(Time(day(990)));
+
+        assert_eq!(complete_since(Some(&policy), Some(day(991)), day(1000)), None);
+        assert_eq!(complete_since(Some(&policy), Some(day(900)), day(1000)), Some(day(1000 - 365)));
+    }
 }

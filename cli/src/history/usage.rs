@@ -1,6 +1,7 @@
 //! Sums the times for which hats and their devices were held, whether or not they were busy.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use hatrack_api::cluster_node::DeviceClass;
 use jiff::{SignedDuration, Timestamp};
@@ -38,10 +39,20 @@ impl Sum {
     }
 }
 
-/// The sums by wearer and hat, and the number of bindings with a time that is unknown.
-pub fn sum(records: &[Record], existing: &Existing, filter: &HistoryFilter, until: Timestamp) -> (Vec<Sum>, usize) {
+/// The sums by wearer and hat, and the number of bindings with a time that is unknown. Records before `complete_since` may have expired.
+pub fn sum(
+    records: &[Record],
+    existing: &Existing,
+    filter: &HistoryFilter,
+    until: Timestamp,
+    complete_since: Option<Timestamp>,
+) -> (Vec<Sum>, usize) {
     let (mut sums, mut incomplete) = (BTreeMap::<_, Sum>::new(), BTreeSet::new());
     for (uid, transitions) in by_binding(records) {
+        if lacks_a_beginning(&transitions, filter, filter.since.max(complete_since)..Some(until)) {
+            incomplete.insert(uid);
+        }
+
         let mut is_counted = false;
         for (index, record) in transitions.iter().enumerate() {
             let Some(worn) = &record.worn else { continue };
@@ -66,6 +77,19 @@ pub fn sum(records: &[Record], existing: &Existing, filter: &HistoryFilter, unti
     let named =
         |((wearer, hat), sum): ((&String, &String), Sum)| Sum { wearer: wearer.clone(), hat: hat.clone(), ..sum };
     (sums.into_iter().map(named).collect(), incomplete.len())
+}
+
+/// Whether a record is missing that may have put the hat on within the period. Retention keeps the predecessor of each record that it keeps.
+fn lacks_a_beginning(transitions: &[&Record], filter: &HistoryFilter, period: Range<Option<Timestamp>>) -> bool {
+    let before = [None].into_iter().chain(transitions.iter().map(Some));
+
+    before.zip(transitions).any(|(before, record)| {
+        record.number > before.map_or(0, |before| before.number).saturating_add(1)
+            && Some(record.time) > period.start
+            && before.map(|before| before.time) < period.end
+            // The node was in the missing record, so it may be the one of the filter.
+            && filter.matches(Some(&record.hat), Some(&record.wearer), filter.node.as_deref())
+    })
 }
 
 #[cfg(test)]
@@ -101,7 +125,7 @@ mod tests {
     /// GPU hours and incomplete bindings, at hour 100.
     fn hours(records: &[Record], exists: bool, filter: &HistoryFilter) -> (i64, usize) {
         let existing = Existing { at: at(100), uids: Some(exists.then(|| "b".to_owned()).into_iter().collect()) };
-        let (sums, incomplete) = sum(records, &existing, filter, filter.until.unwrap_or(at(100)));
+        let (sums, incomplete) = sum(records, &existing, filter, filter.until.unwrap_or(at(100)), Some(at(-10)));
         assert!(sums.iter().all(|sum| sum.bindings == 1 && sum.gpu_seconds == 2 * sum.worn_seconds));
         (sums.iter().map(|sum| sum.gpu_seconds / HOUR).sum(), incomplete)
     }
@@ -128,5 +152,19 @@ mod tests {
         let all = HistoryFilter::default();
         assert_eq!(hours(&[record(1, 40, Some("a"))], false, &all), (0, 1));
         assert_eq!(hours(&[record(1, 0, Some("a")), record(3, 5, Some("a")), record(4, 6, None)], false, &all), (2, 1));
+    }
+
+    #[test]
+    fn a_term_without_its_first_record_is_incomplete_unless_that_may_have_expired() {
+        let all = HistoryFilter::default();
+        assert_eq!(hours(&[record(2, 5, None)], false, &all), (0, 1));
+        assert_eq!(hours(&[record(1, 0, None), record(3, 5, None)], false, &all), (0, 1));
+        assert_eq!(hours(&[record(2, -20, None)], false, &all), (0, 0));
+
+        let later = HistoryFilter { since: Some(at(6)), ..HistoryFilter::default() };
+        let other = HistoryFilter { hat: Some("other".to_owned()), ..HistoryFilter::default() };
+        for filter in [later, other] {
+            assert_eq!(hours(&[record(2, 5, None)], false, &filter), (0, 0));
+        }
     }
 }
