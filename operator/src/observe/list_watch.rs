@@ -54,11 +54,16 @@ where
             let event = tokio::select! {
                 biased;
                 _ = self.relists.changed() => None,
-                () = end => None,
+                () = &mut *end => None,
                 event = events.next() => event,
             };
             match event {
                 Some(Ok(event)) => {
+                    // A list that takes longer than the period would otherwise never end.
+                    if matches!(event, Event::InitApply(_) | Event::InitDone) {
+                        end.set(sleep(jittered(self.resync)));
+                    }
+
                     self.reporter.apply(&event);
                     return Ok(event);
                 }
@@ -69,5 +74,47 @@ where
                 None => self.current = None,
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::convert::Infallible;
+    use std::future::pending;
+
+    use hatrack_hats::Periods;
+    use k8s_openapi::api::core::v1::ConfigMap;
+    use kube::Client;
+    use kube::client::Body;
+    use serde_json::json;
+
+    use super::*;
+
+    const RESYNC: Duration = Duration::from_mins(10);
+
+    /// Has five pages of one object, each of which takes a third of the period, and a watch without events.
+    async fn slow_server(request: http::Request<Body>) -> Result<http::Response<Body>, Infallible> {
+        let query = request.uri().query().unwrap_or_default();
+        if query.contains("watch=true") {
+            pending::<()>().await;
+        }
+
+        let page = (1..5).find(|page| query.contains(&format!("continue={page}"))).unwrap_or(0);
+        let next = (page < 4).then(|| (page + 1).to_string());
+        let list =
+            json!({"metadata": {"resourceVersion": "1", "continue": next}, "items": [{"metadata": {"name": "a"}}]});
+
+        sleep(RESYNC / 3).await;
+        Ok(http::Response::new(Body::from(list.to_string().into_bytes())))
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_period_begins_at_the_end_of_a_long_list() {
+        let api = Api::<Decoded<ConfigMap>>::all(Client::new(tower::service_fn(slow_server), "default"));
+        let events = list_and_watch(&Cache::new(Periods::default()), api, watcher::Config::default(), RESYNC);
+
+        let events: Vec<_> = events.take(8).map(Result::unwrap).collect().await;
+
+        assert!(matches!(events[..], [Event::Init, .., Event::InitDone, Event::Init]), "{events:?}");
     }
 }
