@@ -75,10 +75,14 @@ rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [get, list, watch, create, update, patch]
-  # One records which HatSwaps were announced, and others when the certificates of people expire.
+  # They record when the certificates of people expire.
   - apiGroups: [""]
     resources: [configmaps]
-    verbs: [create, list]
+    verbs: [list]
+  # Records which HatSwaps were announced.
+  - apiGroups: [""]
+    resources: [configmaps]
+    verbs: [create]
   - apiGroups: [""]
     resources: [configmaps]
     resourceNames: [hatrack-announced]

@@ -18,8 +18,10 @@ fn wave(object: &DynamicObject) -> i32 {
 }
 
 /// What has to be there before an object of this kind does what it is for.
-fn expected(kind: &str) -> i32 {
-    match kind {
+fn expected(object: &DynamicObject) -> i32 {
+    match object.types.as_ref().unwrap().kind.as_str() {
+        // It comes with its roles, because `hatrack manifests rbac` must work alone on a cluster of 0.1.0.
+        "Namespace" if object.metadata.name.as_deref() == Some("society-enrollment") => 3,
         "Namespace" | "CustomResourceDefinition" => 0,
         "ConfigMap" | "HatPolicy" | "NetworkPolicy" => 1,
         "ValidatingAdmissionPolicy" | "ValidatingAdmissionPolicyBinding" => 2,
@@ -36,7 +38,7 @@ async fn each_kind_has_its_wave_and_kubectl_goes_in_the_same_order() {
     for folder in ["", "operator", "agents", "runs", "builds", "peers"] {
         let objects = built(&k8s(folder)).await;
         for object in &objects {
-            assert_eq!(wave(object), expected(&object.types.as_ref().unwrap().kind), "{}", named(object));
+            assert_eq!(wave(object), expected(object), "{}", named(object));
         }
         assert!(objects.is_sorted_by_key(wave), "{:#?}", objects.iter().map(named).collect::<Vec<_>>());
     }
@@ -61,7 +63,7 @@ async fn machines_hats_and_bindings_of_a_repository_come_last() {
 
     let objects = built(repository.path()).await;
     for object in &objects {
-        assert_eq!(wave(object), expected(&object.types.as_ref().unwrap().kind), "{}", named(object));
+        assert_eq!(wave(object), expected(object), "{}", named(object));
     }
     assert_eq!(objects.iter().filter(|object| wave(object) == 5).count(), 7);
 }

@@ -8,6 +8,7 @@ use hatrack_api::{HatBinding, HatPolicy, SYSTEM_NAMESPACE};
 use hatrack_fixtures::released::{self, must_have};
 use hatrack_testbed::{Options, manifests, soon};
 use k8s_openapi::api::core::v1::Namespace;
+use k8s_openapi::api::rbac::v1::{ClusterRole, Role};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
 use kube::{Api, Client};
@@ -193,9 +194,44 @@ async fn operator_with_older_crds_works_and_reports_them() {
     bench.phase(&bench.ask(&hat, "ada").await, Phase::Active).await;
 }
 
-/// Each rule that `k8s/` binds to the user or the service account of the operator.
+/// The rules that `k8s/` bound to the operator, each with its `namespace`.
+fn released_permissions() -> Vec<Value> {
+    let lines = std::fs::read_to_string(released::file("permissions-of-the-operator.jsonl")).unwrap();
+
+    lines.lines().map(|line| line.parse().unwrap()).collect()
+}
+
+/// Roles that somebody keeps by hand lack the new permissions.
+#[tokio::test]
+async fn operator_with_the_permissions_of_the_release_works_and_names_the_missing_ones() {
+    let cluster = Cluster::new().await;
+    let admin = cluster.plane.admin().await.unwrap();
+    let rules_in = |namespace: Value| {
+        let mut rules = released_permissions();
+        rules.retain_mut(|rule| rule.as_object_mut().unwrap().remove("namespace").as_ref() == Some(&namespace));
+        Patch::Merge(json!({"rules": rules}))
+    };
+
+    let params = PatchParams::default();
+    let cluster_roles = Api::<ClusterRole>::all(admin.clone());
+    let roles = Api::<Role>::namespaced(admin, SYSTEM_NAMESPACE);
+    cluster_roles.patch("hatrack:operator", &params, &rules_in(Value::Null)).await.unwrap();
+    roles.patch("hatrack:operator", &params, &rules_in(json!(SYSTEM_NAMESPACE))).await.unwrap();
+
+    let operator = cluster.operator().start(cluster.plane.folder());
+    let line = operator.says("failed to read the metrics of the API server").await;
+    assert!(line["hint"].as_str().unwrap().contains("hatrack manifests policies rbac"), "{line}");
+
+    let bench = Bench::in_cluster(&cluster).await;
+    bench.phase(&bench.ask(&bench.hat(json!({})).await, "ada").await, Phase::Active).await;
+
+    drop(operator);
+    cluster.forgive();
+}
+
+/// Each rule that `k8s/` binds to the user or the service account of the operator. `docs/upgrade.md` has to name each new one.
 #[test]
-fn operator_has_exactly_the_permissions_of_the_release() {
+fn operator_has_exactly_the_permissions_of_the_release_and_those_that_the_manual_names() {
     let objects = manifests(Path::new(MANIFESTS)).unwrap();
     let objects: Vec<Value> = objects.iter().map(|object| json!(object)).collect();
     let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
@@ -210,6 +246,14 @@ fn operator_has_exactly_the_permissions_of_the_release() {
             rules.push(rule);
         }
     }
-    let before = std::fs::read_to_string(released::file("permissions-of-the-operator.jsonl")).unwrap();
-    assert_eq!(rules, before.lines().map(|line| line.parse().unwrap()).collect::<Vec<Value>>());
+
+    let added = json!([
+        {"namespace": null, "nonResourceURLs": ["/metrics"], "verbs": ["get"]},
+        {"namespace": "society-system", "apiGroups": [""], "resources": ["configmaps"], "verbs": ["list"]},
+        {"namespace": "society-enrollment", "apiGroups": [""], "resources": ["serviceaccounts"], "verbs": ["delete"]},
+        {"namespace": "kube-system", "apiGroups": [""], "resources": ["secrets"], "verbs": ["delete"]},
+    ]);
+    let (kept, new): (Vec<_>, Vec<_>) = rules.into_iter().partition(|rule| released_permissions().contains(rule));
+    assert_eq!(kept, released_permissions());
+    assert_eq!(new, list(&added));
 }
