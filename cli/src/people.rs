@@ -298,6 +298,20 @@ mod tests {
     }
 
     #[test]
+    fn grants_of_runs_and_builds_are_hatracks_only_in_their_namespaces() {
+        for file in ["runs/objects.json", "builds/objects.json"] {
+            let objects = hatrack_fixtures::released::with(file)[0].objects(file);
+            let object = objects.into_iter().find(|object| object["kind"] == "RoleBinding").unwrap();
+            let RoleBinding { mut metadata, role_ref, subjects } = serde_json::from_value(object).unwrap();
+            let subjects = subjects.unwrap();
+            assert_eq!(Grant::all_of(&metadata, &role_ref, &subjects)[0].origin, Origin::Run);
+
+            metadata.namespace = Some("farm".to_owned());
+            assert_eq!(Grant::all_of(&metadata, &role_ref, &subjects)[0].origin, Origin::Other);
+        }
+    }
+
+    #[test]
     fn only_the_binding_that_add_writes_makes_an_administrator() {
         let own = Permissions { admin: true, ..Permissions::default() }.roles("bob", false).admin_binding.unwrap();
         let origin_after = |change: fn(&mut ClusterRoleBinding)| {

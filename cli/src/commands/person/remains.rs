@@ -6,13 +6,17 @@ use crate::output::Printer;
 use crate::people::Origin;
 
 /// What the cluster knows nothing about, each with the step that ends it. In another order, the person could learn the new secrets.
-const OUTSIDE: [(&str, &str); 9] = [
+const OUTSIDE: [(&str, &str); 10] = [
     ("ssh key", "delete it from hatrack.base.sshKeys and hatrack.updates.signers, then `nix run .#update`"),
     ("tailnet", "delete the name from hatrack.tailnet.people, then `nix run .#update`"),
     ("keys for lending", "delete them from hatrack.lending.lenders and senders, then `nix run .#update`"),
     ("key for repair", "delete it from hatrack.ops.signers, then `nix run .#update`"),
     ("key of a peer", "`hatrack peer remove NAME`"),
-    ("age key", "delete it from hosts/owners.pub, then `nix run .#init`"),
+    (
+        "age key",
+        "delete it from hosts/owners.pub, replace any `update-key`, then `nix run .#init` and `nix run .#update`",
+    ),
+    ("access to the repository", "end it, because an old clone has the keys of the hosts"),
     ("copy of k3s.yaml", "replace the client CA with `k3s certificate rotate-ca`"),
     ("open watches, exec and port-forward", "`nix run .#close-streams`, or restart each API server"),
     ("secrets that the person knew", "change them last"),
