@@ -63,6 +63,12 @@ async fn token_is_no_join_token_and_ends_with_its_use() {
         office.assert_output("admin", &format!("hatrack token revoke {name}"), 0, &["has no token any more"]).await;
     }
 
+    // This user could not see a further token of the safe kind.
+    office.ok("admin", "hatrack person add dan --write-kubeconfig dan").await;
+    office.ok("admin", "kubectl create rolebinding dan -n kube-system --clusterrole cluster-admin --user dan").await;
+    office.until("dan", "hatrack token list", 0).await;
+    office.assert_output("dan", "hatrack token revoke new", 2, &["society-enrollment"]).await;
+
     let unused = office.ok("admin", "hatrack token list -o name").await;
     assert_eq!(unused.lines().count(), 1);
 

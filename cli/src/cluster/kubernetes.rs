@@ -307,7 +307,7 @@ impl Answer {
         // Tokens are the only Secrets that hatrack uses.
         if self.code == FORBIDDEN && self.message.contains("resource \"secrets\"") {
             return Some(
-                "tokens are Secrets in kube-system, and need the access of a cluster administrator; use `--context` for another context"
+                "bootstrap tokens are Secrets in kube-system, and need the access of a cluster administrator; use `--context` for another context"
                     .to_owned(),
             );
         }

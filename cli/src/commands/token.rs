@@ -179,6 +179,8 @@ async fn revoke(options: &RevokeToken, printer: &Printer) -> anyhow::Result<Exit
     if found.is_empty() {
         // Scripts revoke a token after the enrollment, when the operator may have done so already.
         if cluster.has_enrolled(name_or_id).await {
+            // A user who may not see both kinds cannot tell that.
+            cluster.tokens_of_accounts().await?;
             printer.ok(&format!("{name_or_id}: the machine has enrolled, and has no token any more"));
             return Ok(Exit::Success);
         }

@@ -5,14 +5,15 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use hatrack_api::ClusterNode;
 use hatrack_api::access::{self, node_role_name};
-use hatrack_api::enrollment::CLASS_ANNOTATION;
+use hatrack_api::enrollment::{BOOTSTRAP_NAMESPACE, CLASS_ANNOTATION};
 use hatrack_testbed::{FaultProxy, Matcher, Options, Program, soon, unique};
 use http::Method;
 use k8s_openapi::api::certificates::v1::CertificateSigningRequest;
+use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::api::events::v1::Event;
 use k8s_openapi::api::rbac::v1::ClusterRoleBinding;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
-use kube::{Api, Client};
+use kube::{Api, Client, ResourceExt};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 use tokio::time::{Duration, sleep};
@@ -20,7 +21,7 @@ use tokio::time::{Duration, sleep};
 use crate::applicant::{
     Applicant, ask, bearer, decision, document, gpu_token, is_undecided, registered, request, token,
 };
-use crate::cluster::{Bench, Cluster, MANIFESTS, breakable, gone};
+use crate::cluster::{Bench, Cluster, MANIFESTS, breakable, gone, until};
 use crate::machine::Machine;
 use crate::program::Setup;
 
@@ -59,6 +60,27 @@ async fn revoked_machine_loses_its_access_while_its_certificate_is_valid() {
     agent.not_ready("forbidden").await;
     let left = expiry(&agent).await - seconds_since_1970();
     assert!(left > 60.0, "the certificate is valid for {left} s");
+}
+
+/// A machine that loses its power before it has stored the certificate needs its token again.
+#[tokio::test]
+async fn token_lasts_until_its_machine_has_registered() {
+    let (bench, cluster) = Bench::with_cluster().await;
+    let interrupted = unique("gpu");
+    let kept = token(&cluster.plane, &interrupted).await;
+    let asked = ask(&bearer(&cluster.plane, &kept).await, request(&interrupted, &interrupted)).await;
+    let is_issued = |request: &CertificateSigningRequest| request.status.as_ref().unwrap().certificate.is_some();
+    until(&Api::all(bench.admin.clone()), &asked.name_any(), is_issued).await;
+
+    let name = unique("gpu");
+    let machine = Applicant::new(&name);
+    let used = token(&cluster.plane, &name).await;
+    machine.gets(&cluster.plane, &used);
+    let _agent = machine.start();
+
+    let secrets = Api::<Secret>::namespaced(bench.admin.clone(), BOOTSTRAP_NAMESPACE);
+    gone(&secrets, &used.secret).await;
+    assert!(secrets.get_opt(&kept.secret).await.unwrap().is_some());
 }
 
 #[tokio::test]

@@ -108,7 +108,8 @@ async fn no_permission_is_left_with_or_without_an_operator() {
     let token = "hatrack token create other --class worker --replace";
     admin.gets(token, 0, "warning: other cannot enroll yet");
     follow(&lab, "enrollment.md", "Publish the CA");
-    let is_warned = || String::from_utf8(admin.command(token).output().unwrap().stderr).unwrap().contains("warning");
+    let is_warned =
+        || String::from_utf8(admin.command(token).output().unwrap().stderr).unwrap().contains("cannot enroll");
     assert!((0..100).any(|_| !is_warned()), "the CA is still withheld");
     admin.does("hatrack token revoke other");
     let before = inventory(&lab);

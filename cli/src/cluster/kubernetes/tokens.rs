@@ -48,13 +48,20 @@ impl Kubernetes {
         let secrets = self.token_secrets().list(&params).await.map_err(failed("list the tokens"))?;
         let mut tokens: Vec<Token> = secrets.iter().map(Token::of).collect();
 
-        match self.token_accounts().list(&ListParams::default()).await.map_err(failed("list the tokens")) {
+        match self.tokens_of_accounts().await {
             Err(error) if error.is_forbidden() && self.token_kind().await? == EnrollmentToken::Bootstrap => {}
-            accounts => tokens.extend(accounts?.iter().filter_map(Token::of_account)),
+            accounts => tokens.extend(accounts?),
         }
 
         tokens.sort_by(|a, b| (&a.node, &a.id).cmp(&(&b.node, &b.id)));
         Ok(tokens)
+    }
+
+    /// The tokens of the kind `ServiceAccount`, which [`Self::tokens`] leaves out for a user who may only manage bootstrap tokens.
+    pub async fn tokens_of_accounts(&self) -> Result<Vec<Token>, Error> {
+        let accounts = self.token_accounts().list(&ListParams::default()).await.map_err(failed("list the tokens"))?;
+
+        Ok(accounts.iter().filter_map(Token::of_account).collect())
     }
 
     /// Whether a machine of this name has enrolled, or one with the token of this id within the last hour. `false` if that is unknown.
@@ -64,7 +71,11 @@ impl Kubernetes {
         }
 
         let requests = Api::<CertificateSigningRequest>::all(self.client.clone()).list(&ListParams::default()).await;
-        requests.into_iter().flatten().filter_map(|request| request.spec.username).any(|user| {
+        let is_issued = |request: &CertificateSigningRequest| {
+            request.status.as_ref().is_some_and(|status| status.certificate.is_some())
+        };
+
+        requests.into_iter().flatten().filter(is_issued).filter_map(|request| request.spec.username).any(|user| {
             user.strip_prefix(BOOTSTRAP_USER_PREFIX) == Some(name_or_id)
                 || TokenAccount::of_user(&user).is_some_and(|account| account.id == name_or_id)
         })
