@@ -13,7 +13,7 @@ use crate::authority::grants;
 use crate::lifecycle::{is_true, set_condition};
 use crate::objects::name_of;
 use crate::types::{Grant, Grantee, Scope};
-use crate::world::{HatWearers, Id, Name, WorkItem};
+use crate::world::{HatWearers, Id, Name, WorkItem, World};
 use crate::{new_hats, probation, quorum, record_index, retention, supervision};
 
 /// Maximum length of `currentWearers` in the status of a hat, as in the schema.
@@ -100,7 +100,7 @@ impl Decision {
     pub(super) fn remember_new_hats(&mut self) {
         let Some(policy) = &self.world.policy else { return };
         if let Some(new_hats) = new_hats::to_remember(&self.world, policy, self.now.wall) {
-            let status = HatPolicyStatus { new_hats, ..status_or_first(policy) };
+            let status = HatPolicyStatus { new_hats, ..status_or_first(&self.world, policy) };
             self.act(Action::SetPolicyStatus { status: Box::new(status) });
         }
     }
@@ -109,7 +109,7 @@ impl Decision {
     pub(super) fn update_policy_status(&mut self) {
         self.world.records.count_since(self.now.a_day_ago());
         let Some(policy) = &self.world.policy else { return };
-        let known = status_or_first(policy);
+        let known = status_or_first(&self.world, policy);
         let mut bootstrapped = known.bootstrapped.clone();
         let first = policy.spec.bootstrap.as_ref().and_then(|bootstrap| self.world.hat(&bootstrap.hat));
         if let Some(hat) = first.filter(|hat| quorum::has_been_reached(hat)) {
@@ -147,10 +147,11 @@ impl Decision {
 
 /// Every operator writes a status at once, so a policy without one is that of a new cluster. The manifest cannot tell: it is also applied to
 /// existing clusters.
-fn status_or_first(policy: &HatPolicy) -> HatPolicyStatus {
+fn status_or_first(world: &World, policy: &HatPolicy) -> HatPolicyStatus {
     let first = || HatPolicyStatus {
         restrict_release_by_default: Some(true),
         enrollment_token_by_default: Some(EnrollmentToken::ServiceAccount),
+        verdicts: world.copied_verdicts.to_vec(),
         ..HatPolicyStatus::default()
     };
     policy.status.clone().unwrap_or_else(first)

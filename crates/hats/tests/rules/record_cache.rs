@@ -142,6 +142,8 @@ fn a_new_list_causes_no_work_before_its_end() {
     let records = history(&stage, 100);
     deliver(&mut stage, &mut cache, &records);
     stage.ask("repair", "w1");
+    // The actions of the first decision queue work of their own.
+    stage.settle();
     stage.settle();
 
     cache.list_begins(&mut stage.world);
