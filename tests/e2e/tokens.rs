@@ -4,7 +4,7 @@ use std::fs;
 
 use hatrack_fixtures::{MachineCopy, machine_copy};
 use hatrack_testbed::Program;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::office::{Office, read};
 use crate::programs::start;
@@ -80,4 +80,30 @@ async fn token_is_no_join_token_and_ends_with_its_use() {
     for id in ids.lines() {
         office.ok("admin", &format!("hatrack token revoke {id}")).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn token_of_a_service_account_is_listed_replaced_and_revoked() {
+    let office = Office::open().await;
+    create(&office, "pi").await;
+    fs::rename(office.file("pi"), office.file("first")).unwrap();
+    let id = office.ok("admin", "hatrack token list -o name").await;
+
+    let listed: Value = office.ok("admin", "hatrack token list -o json").await.parse().unwrap();
+    for (field, value) in [("id", id.trim()), ("node", "pi"), ("class", "worker"), ("kind", "ServiceAccount")] {
+        assert_eq!(listed["tokens"][0][field], value);
+    }
+
+    office.assert_output("admin", "hatrack token create pi --class worker", 1, &[id.trim(), "--replace"]).await;
+    office.ok("first", GROUPS).await;
+    office.ok("admin", "hatrack token create pi --class worker --replace").await;
+    office.until("first", GROUPS, 1).await;
+
+    office.assert_output("admin", "hatrack token revoke pi", 0, &["is revoked"]).await;
+    office.assert_output("admin", "hatrack token revoke pi", 1, &["there is no token"]).await;
+
+    // Kubernetes makes this one for ten minutes, but it stands in the way only until its own end.
+    office.ok("admin", "hatrack token create pi --class worker --ttl 1s").await;
+    office.until("admin", "hatrack token create pi --class worker", 0).await;
+    assert_eq!(office.ok("admin", "hatrack token list -o name").await.lines().count(), 1);
 }

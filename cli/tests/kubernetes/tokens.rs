@@ -4,23 +4,34 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Stdio;
 
+use hatrack_api::HatPolicy;
 use hatrack_api::cluster_node::Class;
 use hatrack_api::enrollment::{TokenFile, groups, hash_text};
 use hatrack_testbed::{soon, unique};
 use k8s_openapi::api::authentication::v1::{SelfSubjectReview, UserInfo};
-use kube::api::PostParams;
+use kube::api::{Patch, PatchParams, PostParams};
 use kube::config::AuthInfo;
 use kube::{Api, Client};
 use ring::digest::{SHA256, digest};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::{Cluster, Duration, Ended, person, run};
 
 /// Pause between two queries.
 const PAUSE: Duration = Duration::from_millis(50);
+
+/// A cluster with the tokens of 0.1.0. The tests share its policy, so `tests/e2e/tokens.rs` has those of the other kind.
+async fn with_bootstrap_tokens() -> Cluster {
+    let cluster = Cluster::start().await;
+    let policies = Api::<HatPolicy>::all(cluster.plane.admin().await.unwrap());
+
+    let change = Patch::Merge(json!({"spec": {"enrollmentToken": "Bootstrap"}}));
+    policies.patch("default", &PatchParams::default(), &change).await.unwrap();
+    cluster
+}
 
 fn parse(text: &str) -> TokenFile {
     let file: TokenFile = toml::from_str(text).unwrap();
@@ -75,7 +86,7 @@ async fn is_rejected(cluster: &Cluster, token: &str) {
 
 #[tokio::test]
 async fn a_token_authenticates_its_machine_until_it_is_revoked() {
-    let cluster = Cluster::start().await;
+    let cluster = with_bootstrap_tokens().await;
     let name = unique("cli");
     let made = cluster.run(&format!("token create {name} --class phone-orchestrator --ttl 2h")).await;
     assert_eq!(made.code, 0, "{}", made.stderr);
@@ -123,7 +134,7 @@ async fn a_token_authenticates_its_machine_until_it_is_revoked() {
 
 #[tokio::test]
 async fn a_second_token_for_a_machine_needs_replace() {
-    let cluster = Cluster::start().await;
+    let cluster = with_bootstrap_tokens().await;
     let name = unique("cli");
     let first = create(&cluster, &name, "--server https://10.0.0.1:6443/").await;
     assert_eq!(first.server, "https://10.0.0.1:6443");
@@ -142,7 +153,7 @@ async fn a_second_token_for_a_machine_needs_replace() {
 
 #[tokio::test]
 async fn an_expired_token_is_rejected_and_can_be_followed_by_another() {
-    let cluster = Cluster::start().await;
+    let cluster = with_bootstrap_tokens().await;
     let name = unique("cli");
     let short = create(&cluster, &name, "--ttl 1s").await;
     is_rejected(&cluster, &short.token).await;
@@ -151,7 +162,7 @@ async fn an_expired_token_is_rejected_and_can_be_followed_by_another() {
 
 #[tokio::test]
 async fn a_token_file_is_private_and_never_overwritten() {
-    let cluster = Cluster::start().await;
+    let cluster = with_bootstrap_tokens().await;
     let (name, folder) = (unique("cli"), tempfile::tempdir().unwrap());
     let path = folder.path().join("token");
     let line = format!("token create {name} --class worker --output-file {}", path.display());
@@ -172,7 +183,7 @@ async fn a_token_file_is_private_and_never_overwritten() {
 
 #[tokio::test]
 async fn a_token_is_revoked_if_its_file_cannot_be_written() {
-    let cluster = Cluster::start().await;
+    let cluster = with_bootstrap_tokens().await;
     let name = unique("cli");
     let (reader, writer) = std::io::pipe().unwrap();
     drop(reader);
@@ -190,7 +201,7 @@ async fn a_token_is_revoked_if_its_file_cannot_be_written() {
 
 #[tokio::test]
 async fn creating_a_token_without_permission_is_refused_and_writes_no_file() {
-    let cluster = Cluster::start().await;
+    let cluster = with_bootstrap_tokens().await;
     let admin = person(&cluster, "hatrack:admin").await;
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("token");
@@ -199,7 +210,7 @@ async fn creating_a_token_without_permission_is_refused_and_writes_no_file() {
         let said = [
             "error: the API server refused to list the tokens",
             "cannot list resource \"secrets\"",
-            "hint: tokens are Secrets in kube-system",
+            "hint: bootstrap tokens are Secrets in kube-system",
         ];
         refused(&run(&admin, line).await, 2, &said);
     }

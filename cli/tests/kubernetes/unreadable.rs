@@ -67,7 +67,7 @@ async fn commands_name_what_they_cannot_read_and_go_on() {
         ("bindings -o name", "/signed", Some(binding)),
         ("nodes -o name", "/odd", Some(node)),
         ("plan", "", Some(binding)),
-        ("verdict signed revoke", "", None),
+        ("verdict signed revoke", "", Some(binding)),
         ("node cordon odd", "", Some(node)),
     ] {
         let ended = run(&kubeconfig, line).await;
