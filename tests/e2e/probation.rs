@@ -20,7 +20,8 @@ async fn wearer_on_probation_gets_no_authority_by_asking_again() {
     // The operator sees the verdict only on a binding that is deleted already.
     office
         .without_operator(async |office| {
-            office.until("ada", "hatrack verdict w1 probation --reason careless", 0).await;
+            office.until("ada", "kubectl auth can-i update hatbindings", 0).await;
+            office.assert_output("ada", "hatrack verdict w1 probation --reason careless", 0, &["not in effect"]).await;
             office.ok("bob", "kubectl delete hatbinding w1 --wait=false").await;
         })
         .await;
@@ -87,4 +88,27 @@ async fn restore_finds_its_wearer_after_the_name_was_taken_and_the_namespace_del
     office.ok("admin", "kubectl delete namespace farm").await;
     office.assert_output("eve", "hatrack verdict w1 restore -n farm", 0, &["people/bob is no longer"]).await;
     office.until_printed("eve", on_probation, str::is_empty).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn wearer_who_has_released_the_hat_is_put_on_probation() {
+    let office = Office::open().await;
+    office.ok("admin", "hatrack person add eve --admin --write-kubeconfig eve").await;
+    office.ok("admin", "hatrack person add bob --admin --wear reader -n farm --write-kubeconfig bob").await;
+    office.until("bob", "hatrack wear reader --name done", 0).await;
+    office.until("bob", "hatrack why done", 0).await;
+    office.ok("bob", "kubectl delete hatbinding done").await;
+
+    office.assert_output("eve", "hatrack verdict typo probation -n farm", 1, &["there is no binding"]).await;
+    let said = ["people/bob is on probation", "bob is an administrator"];
+    office.assert_output("eve", "hatrack verdict done probation -n farm --reason careless", 0, &said).await;
+    office.until_printed("eve", "kubectl get hatbindings -A -o name", str::is_empty).await;
+
+    office.ok("bob", "hatrack wear reader --name next").await;
+    office.until_printed("bob", "kubectl get hatbinding next -o wide", |text| text.contains("(careless)")).await;
+    office.assert_output("eve", "hatrack verdict done restore -n farm", 0, &["binding next in farm takes"]).await;
+    office.until("bob", "hatrack why next", 0).await;
+
+    let kept = ["`hatrack release next -n farm` ends it"];
+    office.assert_output("eve", "hatrack person add bob --wear observer --replace", 0, &kept).await;
 }

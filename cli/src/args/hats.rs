@@ -227,7 +227,7 @@ pub struct Cosign {
 ///
 /// Needs the verb `supervise` on the hat, which wearers of a supervising hat have. A revocation is final, and ends one binding. A
 /// probation holds the wearer until it is restored: all its bindings for the hat are read-only, and its new requests wait.
-/// `restore` also takes the name or UID of a binding that has been deleted.
+/// `probation` and `restore` also take the name or UID of a binding that has been deleted.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:

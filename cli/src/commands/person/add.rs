@@ -12,12 +12,12 @@ use super::manifests;
 use crate::args::AddPerson;
 use crate::clock;
 use crate::cluster::Cluster;
-use crate::cluster::kubernetes::Kubernetes;
+use crate::cluster::kubernetes::{Kubernetes, unless_forbidden};
 use crate::errors::CommandError;
 use crate::exit::Exit;
 use crate::output::Printer;
 use crate::people::{Access, Origin, Permissions, Roles, default_spiffe_id};
-use crate::view::people;
+use crate::view::{bindings, people};
 
 /// The person as the options and the cluster together describe it.
 struct Plan {
@@ -103,6 +103,9 @@ async fn add(
     let is_same = plan.known.as_ref() == Some(&plan.identity) && before == plan.permissions;
     let outcome = outcome(plan.known.as_ref(), is_same);
     printer.ok(&format!("{user} {outcome}: {}", people::sentence(&plan.identity, &plan.permissions)));
+    if options.replace && !plan.permissions.admin {
+        name_kept_hats(cluster, &plan, printer).await?;
+    }
     if !plan.permissions.admin && !plan.permissions.wear.is_empty() && !restricts_release(policy) {
         printer.note(&format!(
             "{user} can also take off the hats of others there: set spec.restrictRelease of HatPolicy default to prevent that"
@@ -114,6 +117,23 @@ async fn add(
     }
     if let Some(demotion) = &demotion {
         demotion.finish(printer).await.inspect_err(incomplete)?;
+    }
+    Ok(())
+}
+
+/// Permissions are checked when a hat is requested, so the person keeps those that it has.
+async fn name_kept_hats(cluster: &Cluster, plan: &Plan, printer: &Printer) -> anyhow::Result<()> {
+    let Plan { identity, permissions, .. } = plan;
+
+    for binding in unless_forbidden(cluster.bindings(None).await)?.unwrap_or_default() {
+        let namespace = binding.namespace().unwrap_or_default();
+        let hat = &binding.spec.hat;
+        let is_allowed = permissions.wear.contains(hat) && permissions.namespaces.contains(&namespace);
+
+        if binding.spec.wearer.spiffe_id == identity.spiffe_id && !bindings::phase(&binding).is_ended() && !is_allowed {
+            let command = format!("hatrack release {} -n {namespace}", binding.name_any());
+            printer.note(&format!("{} still has a binding for {hat}: `{command}` ends it", identity.user));
+        }
     }
     Ok(())
 }

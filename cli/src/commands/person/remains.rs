@@ -5,8 +5,10 @@ use crate::cluster::kubernetes::Kubernetes;
 use crate::output::Printer;
 use crate::people::Origin;
 
-/// What the cluster knows nothing about, each with the step that ends it. In another order, the person could learn the new secrets.
-const OUTSIDE: [(&str, &str); 10] = [
+/// What the cluster cannot attribute to a person, each with the step that ends it. In another order, the person could learn the new secrets.
+const OUTSIDE: [(&str, &str); 12] = [
+    ("workloads, and hats of their service accounts", "see `kubectl get all -n NAMESPACE` and `hatrack bindings`"),
+    ("people and tokens that an administrator has added", "see `hatrack person list` and `hatrack token list`"),
     ("ssh key", "delete it from hatrack.base.sshKeys and hatrack.updates.signers, then `nix run .#update`"),
     ("tailnet", "delete the name from hatrack.tailnet.people, then `nix run .#update`"),
     ("keys for lending", "delete them from hatrack.lending.lenders and senders, then `nix run .#update`"),

@@ -1,34 +1,23 @@
-//! The bindings and verdicts that a supervisor may read, and what follows from them for a new verdict.
+//! The bindings and verdicts that a supervisor may read.
 
 use hatrack_api::hat_binding::VerdictAction;
-use hatrack_api::hat_policy::WearerVerdict;
+use hatrack_api::hat_policy::{PersonIdentity, WearerVerdict};
 use hatrack_api::{HatBinding, HatPolicy, hat_policy};
-use kube::ResourceExt;
 
 use crate::cluster::{Cluster, kubernetes};
-use crate::errors::CommandError;
-use crate::view::wearer;
 
 /// A verdict that is dated more seconds ahead is meant for later, and does not delay a new one.
 const MAX_AHEAD: i64 = 60;
 
-/// Where a verdict `Restore` goes.
-pub enum Target<'a> {
-    /// To the binding of the name that was given.
-    Named,
-    Other(&'a HatBinding),
-    /// The wearer who has this probation has no binding for the hat.
-    Nowhere(&'a WearerVerdict),
-}
-
 #[derive(Default)]
 pub struct Known {
-    bindings: Vec<HatBinding>,
+    pub bindings: Vec<HatBinding>,
     /// Whether these are the bindings of all namespaces.
     pub is_complete: bool,
     /// Whether they include those of the named one.
-    has_namespace: bool,
-    copies: Vec<WearerVerdict>,
+    pub has_namespace: bool,
+    pub copies: Vec<WearerVerdict>,
+    pub identities: Vec<PersonIdentity>,
 }
 
 impl Known {
@@ -41,50 +30,19 @@ impl Known {
         };
 
         let policy = kubernetes::unless_forbidden(cluster.get::<HatPolicy>(hat_policy::NAME).await)?.flatten();
-        let copies = policy.and_then(|policy| policy.status).unwrap_or_default().verdicts;
+        let (spec, status) = policy.map(|policy| (policy.spec, policy.status)).unwrap_or_default();
 
-        Ok(Self { has_namespace: bindings.is_some(), bindings: bindings.unwrap_or_default(), is_complete, copies })
+        Ok(Self {
+            has_namespace: bindings.is_some(),
+            bindings: bindings.unwrap_or_default(),
+            is_complete,
+            copies: status.unwrap_or_default().verdicts,
+            identities: spec.identities,
+        })
     }
 
     pub fn bindings_of<'a>(&'a self, wearer: &'a str, hat: &'a str) -> impl Iterator<Item = &'a HatBinding> {
         self.bindings.iter().filter(move |binding| binding.spec.wearer.spiffe_id == wearer && binding.spec.hat == hat)
-    }
-
-    /// A probation outlasts its binding, whose name somebody else can take. `name` may therefore also be a UID.
-    pub fn target_of_restore(&self, namespace: &str, name: &str) -> Result<Target<'_>, CommandError> {
-        if !self.has_namespace {
-            return Ok(Target::Named);
-        }
-
-        let existing = self.bindings.iter().find(|binding| {
-            binding.namespace().as_deref() == Some(namespace)
-                && (binding.name_any() == name || binding.uid().as_deref() == Some(name))
-        });
-        let is_meant = |copy: &&WearerVerdict| {
-            let given_on = &copy.binding_ref;
-            let is_existing = existing
-                .is_some_and(|binding| binding.spec.wearer.spiffe_id == copy.wearer && binding.spec.hat == copy.hat);
-
-            copy.action == VerdictAction::Probation
-                && given_on.namespace == namespace
-                && (given_on.name == name || given_on.uid == name)
-                && !is_existing
-        };
-        let mut gone: Vec<&WearerVerdict> = self.copies.iter().filter(is_meant).collect();
-        gone.dedup_by(|one, other| one.wearer == other.wearer && one.hat == other.hat);
-
-        match (existing, gone.as_slice()) {
-            (existing, []) => Ok(existing.map_or(Target::Named, Target::Other)),
-            (None, [probation]) => Ok(self.other_binding(probation).map_or(Target::Nowhere(probation), Target::Other)),
-            _ => Err(ambiguous(name, existing, &gone)),
-        }
-    }
-
-    /// Any binding of the wearer for the hat can end a probation. The supervisor is most likely to have access in the same namespace.
-    fn other_binding<'a>(&'a self, probation: &'a WearerVerdict) -> Option<&'a HatBinding> {
-        let others = self.bindings_of(&probation.wearer, &probation.hat);
-
-        others.min_by_key(|other| other.namespace().as_ref() != Some(&probation.binding_ref.namespace))
     }
 
     /// Verdicts have whole seconds. A supervisor has at most one in a second, and a new one must follow those that it is to overrule.
@@ -100,17 +58,4 @@ impl Known {
         let earlier = own.chain(all.filter(|_| action != VerdictAction::Revoke)).map(|at| at.0.as_second());
         earlier.filter(|at| *at <= now + MAX_AHEAD).fold(now, |second, at| second.max(at + 1))
     }
-}
-
-fn ambiguous(name: &str, existing: Option<&HatBinding>, gone: &[&WearerVerdict]) -> CommandError {
-    let choice = |uid: &str, who: &str, hat: &str| format!("{uid} for {} with {hat}", wearer::short(who));
-    let existing = existing
-        .map(|binding| choice(&binding.uid().unwrap_or_default(), &binding.spec.wearer.spiffe_id, &binding.spec.hat));
-    let gone = gone.iter().map(|copy| choice(&copy.binding_ref.uid, &copy.wearer, &copy.hat));
-    let choices: Vec<String> = gone.chain(existing).collect();
-
-    CommandError::refused(
-        format!("several bindings have had the name {name}, so it is unclear whose probation is to end"),
-        format!("give the UID in place of the name: {}", choices.join(", or ")),
-    )
 }
