@@ -239,8 +239,11 @@ fn operator_has_exactly_the_permissions_of_the_release_and_those_that_the_manual
     let mut rules = Vec::new();
     for binding in objects.iter().filter(|object| list(&object["subjects"]).iter().any(is_operator)) {
         let bound = &binding["roleRef"];
-        let role =
-            objects.iter().find(|role| role["kind"] == bound["kind"] && role["metadata"]["name"] == bound["name"]);
+        let role = objects.iter().find(|role| {
+            role["kind"] == bound["kind"]
+                && role["metadata"]["name"] == bound["name"]
+                && (role["kind"] == "ClusterRole" || role["metadata"]["namespace"] == binding["metadata"]["namespace"])
+        });
         for mut rule in list(&role.unwrap()["rules"]) {
             rule["namespace"] = binding["metadata"]["namespace"].clone();
             rules.push(rule);
