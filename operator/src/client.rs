@@ -13,6 +13,7 @@ use kube::Client;
 use kube::api::{Patch, PatchParams};
 use kube::client::{Body, ClientBuilder, ConfigExt};
 use serde_json::{Value, json};
+use tokio::task::JoinSet;
 use tower::{BoxError, Service};
 
 use crate::api_error::{ApiError, Reason, with_timeout};
@@ -81,12 +82,29 @@ impl Connection {
 
     async fn answer(&self, request: Request<Body>) -> Result<Response<Body>, ApiError> {
         let client = self.credentials.client().await?;
-        let answer = with_timeout(self.timeout, client.send(request)).await?;
+        let is_read = request.method() == Method::GET;
+        let limit = self.timeout;
+
+        let sent = async move { with_timeout(limit, client.send(request)).await };
+        let answer = if is_read { in_a_task(sent).await? } else { sent.await? };
         if answer.status() == StatusCode::UNAUTHORIZED {
             self.credentials.forget().await;
         }
         Ok(answer)
     }
+}
+
+/// Lets a request proceed while nobody polls it. After one watch has failed, kube's `Controller` polls none of them for up to a minute. Their
+/// requests would time out, and cause the next such pause, for ever.
+async fn in_a_task<T: Send + 'static>(
+    request: impl Future<Output = Result<T, ApiError>> + Send + 'static,
+) -> Result<T, ApiError> {
+    // Unlike a handle, the set aborts the task when it is dropped.
+    let mut task = JoinSet::new();
+    task.spawn(request);
+
+    let joined = task.join_next().await.and_then(Result::ok);
+    joined.unwrap_or_else(|| Err(ApiError::Unreachable("the request was aborted".into())))
 }
 
 /// The verb as in RBAC.
@@ -100,5 +118,30 @@ fn verb(request: &Request<Body>) -> &'static str {
         Method::PATCH => "patch",
         Method::DELETE => "delete",
         _ => "other",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+
+    use futures::FutureExt;
+    use tokio::time::sleep;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_read_does_not_time_out_while_its_caller_pauses() {
+        let connect_and_ask = async {
+            sleep(Duration::from_secs(1)).await;
+            sleep(Duration::from_secs(1)).await;
+            Ok(())
+        };
+        let mut request = pin!(in_a_task(with_timeout(Duration::from_secs(10), connect_and_ask)));
+
+        assert!(request.as_mut().now_or_never().is_none());
+        sleep(Duration::from_secs(30)).await;
+
+        request.await.unwrap();
     }
 }
