@@ -37,6 +37,13 @@ pub async fn term_revocation_and_probation_end_the_run(lab: &mut Lab) {
         lab.expect("bob", &format!("hatrack verdict {} {verdict} --reason harmful", run.name), 0, &[]);
         run.ends(&[143], cause).await;
     }
+
+    // The probation holds the next request too.
+    lab.expect("ada", "hatrack wear nvidia --name next", 0, &[]);
+    lab.until("ada", "kubectl get hatbinding next -o wide", |text| text.contains("on probation")).await;
+    lab.expect("bob", "hatrack verdict next restore", 0, &[]);
+    lab.expect("ada", "hatrack release next", 0, &[]);
+
     brief.ends(&[143], "the term of the hat has ended").await;
     assert_eq!(fs::read_to_string(lab.file("project/so-far/epoch")).unwrap(), "1\n");
 }
