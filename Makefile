@@ -32,6 +32,11 @@ list-affected:
 crates: rust
 	@tests/runner/run unit servers
 
+# As in the tests, Kubernetes is downloaded where that is possible.
+ifeq ($(origin KUBEBUILDER_ASSETS),undefined)
+bench: export KUBEBUILDER_ASSETS = $(shell tests/support/control-plane/download)
+endif
+
 # What hatrack costs, beside its targets. Root is needed for uevents. TOPICS=--help lists what can be measured alone.
 # The agent is built alone, as the flake builds it: the features that other programs select would add to its size.
 bench: rust setup
