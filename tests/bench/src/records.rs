@@ -28,6 +28,9 @@ const MANY: u32 = 100_000;
 const LINES: [&str; 3] = ["hats", "why waiting", "plan"];
 const RUNS: usize = 9;
 
+/// The ConfigMap that says which records were announced.
+const CHECKPOINT: &str = "hatrack-announced";
+
 /// Time for an operator that has listed everything to write the statuses.
 const SETTLE: Duration = Duration::from_secs(5);
 
@@ -59,7 +62,9 @@ pub(crate) async fn measure(table: &mut Table, plane: &ControlPlane, wearers: u3
 
         // Otherwise the next operator would take the further records for news, and announce them.
         drop(operator);
-        maps.delete("hatrack-announced", &DeleteParams::default()).await?;
+        if maps.get_opt(CHECKPOINT).await?.is_some() {
+            maps.delete(CHECKPOINT, &DeleteParams::default()).await?;
+        }
     }
 
     for ((line, few), many) in LINES.iter().zip(&times[0]).zip(&times[1]) {
