@@ -5,7 +5,7 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
-use hatrack_api::cluster_node::{Class, Expects, InvalidName, Profile, check_name};
+use hatrack_api::cluster_node::{Class, Expects, GpuAllocator, InvalidName, Profile, check_name};
 use hatrack_api::enrollment::{MIN_LIFETIME, SIGNER};
 use hatrack_discover::host::hardware_id::Given;
 use hatrack_discover::intended::Intended;
@@ -108,6 +108,8 @@ pub struct Config {
     pub expects: Expected,
     /// Whether hats with runs may come here: the machine is a node of Kubernetes under the same name, and `hatrack-dra` runs on it.
     pub runs: bool,
+    /// Who gives out the GPUs: `hats`, or `device-plugin` if pods get them from Kubernetes. No hat gets one then.
+    pub gpu_allocator: GpuAllocator,
     pub api: Api,
     /// How this machine gets its certificate, which it stores in `kubeconfig` of the state folder. Without this table,
     /// `[api]` names the credentials.
@@ -142,6 +144,7 @@ impl Default for Config {
             root: PathBuf::from("/"),
             expects: Expected::default(),
             runs: false,
+            gpu_allocator: GpuAllocator::default(),
             api: Api::default(),
             enrollment: None,
             discovery: Discovery::default(),

@@ -19,7 +19,12 @@ fn configuration_page_is_current() {
             name: "agent.toml",
             introduction: "The agent reads `/etc/hatrack/agent.toml` when it starts. `hatrack-agent check FILE` prints the settings that result.",
             root: "Config",
-            sources: &["agent/src/config.rs", "crates/discover/src/phone/battery.rs", classes],
+            sources: &[
+                "agent/src/config.rs",
+                "crates/discover/src/phone/battery.rs",
+                "crates/api/src/cluster_node/status.rs",
+                classes,
+            ],
             defaults: json!(Config {
                 enrollment: Some(Enrollment::default()),
                 tunnel: Some(Tunnel::default()),

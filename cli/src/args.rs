@@ -41,7 +41,7 @@ pub use self::program::{Completions, Init, Manual, Mcp};
 pub use self::proposals::{ApplyProposals, CreateProposal, Proposal, ProposalVerb, Proposals, ReviewProposal};
 pub use self::run::{Forward, Logs, Run, RunFiles};
 pub use self::token::{CreateToken, ListTokens, RevokeToken, Token, TokenVerb};
-pub use self::values::{SkillFilter, object_key, object_name, past_time, signal_type};
+pub use self::values::{SkillFilter, duration, object_key, object_name, past_time, signal_type};
 pub use self::wear::{Adb, RequestOptions, Wear};
 
 const EXIT_CODES: &str = "\

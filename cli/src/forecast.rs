@@ -2,6 +2,9 @@
 //!
 //! The forecast assumes that nobody changes the cluster, that nodes stay present or absent, and that they stop hats immediately.
 
+pub mod start;
+
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use hatrack_api::HatSwap;
@@ -16,6 +19,9 @@ use crate::cluster::snapshot::{Snapshot, reported_hats};
 
 /// Limit for decisions that follow from each other at the same time.
 const MAX_ROUNDS: usize = 64;
+
+/// Present nodes count as renewed this far ahead, so that the simulated clock need not stop for their Leases.
+const FOR_EVER: Duration = Duration::from_hours(24 * 365 * 100);
 
 /// How far the forecast looks ahead.
 #[derive(Debug, Clone, Copy)]
@@ -38,28 +44,18 @@ pub struct Forecast {
     pub world: World,
 }
 
-/// Predicts the transitions from `now` on. Stops at the first transition for which `is_sought` is true.
-pub fn forecast(snapshot: &Snapshot, now: Moment, horizon: Horizon, is_sought: impl Fn(&HatSwap) -> bool) -> Forecast {
-    let mut ahead = Simulation { snapshot, world: snapshot.world(now), at: now, records: vec![] };
-    let mut wait = ahead.settle();
+/// Predicts the transitions from `now` on.
+pub fn forecast(snapshot: &Snapshot, now: Moment, horizon: Horizon) -> Forecast {
+    let mut ahead = Simulation::new(snapshot, snapshot.world(now), now);
     let due = std::mem::take(&mut ahead.records);
     let world = ahead.world.clone();
-    let mut is_truncated = false;
-    let mut is_found = due.iter().any(&is_sought);
-    while let Some(step) = wait.filter(|_| !is_found) {
-        let next = ahead.at.after(step);
-        if next.wall > horizon.until {
-            break;
-        }
-        if ahead.records.len() >= horizon.transitions {
-            is_truncated = true;
-            break;
-        }
-        ahead.at = next;
-        let known = ahead.records.len();
-        wait = ahead.settle();
-        is_found = ahead.records.iter().skip(known).any(&is_sought);
+
+    let is_open = |ahead: &Simulation| ahead.next.is_some_and(|next| next.wall <= horizon.until);
+    while is_open(&ahead) && ahead.records.len() < horizon.transitions {
+        ahead.advance();
     }
+
+    let is_truncated = is_open(&ahead);
     let held = held(&world, now);
     Forecast { now: due, later: ahead.records, is_truncated, held, world }
 }
@@ -71,43 +67,64 @@ fn held(world: &World, now: Moment) -> Vec<(String, Held)> {
     waiting.filter_map(|(uid, _)| Some((uid.to_owned(), why(world, uid, now)?.err()?))).collect()
 }
 
-struct Simulation<'a> {
-    snapshot: &'a Snapshot,
+struct Simulation {
     world: World,
     at: Moment,
+    /// When the next decision is due.
+    next: Option<Moment>,
     records: Vec<HatSwap>,
+    /// The nodes whose agents have something to report.
+    assigned: BTreeSet<String>,
+    /// A measure of the time that all decisions have taken.
+    work: usize,
 }
 
-impl Simulation<'_> {
-    /// Decides until nothing more follows at the current time. Returns the time until the next decision is due.
-    fn settle(&mut self) -> Option<Duration> {
-        self.snapshot.renew_leases(&mut self.world, self.at);
-        let mut wait = None;
+impl Simulation {
+    /// The world of a snapshot, after the transitions that are due now.
+    fn new(snapshot: &Snapshot, mut world: World, now: Moment) -> Self {
+        snapshot.renew_leases(&mut world, now.after(FOR_EVER));
+
+        let assigned = snapshot.nodes.iter().map(ResourceExt::name_any).collect();
+        let mut simulation = Self { world, at: now, next: Some(now), records: vec![], assigned, work: 0 };
+        simulation.advance();
+        simulation
+    }
+
+    /// Goes to the next decision, and decides until nothing more follows at that time.
+    fn advance(&mut self) {
+        self.at = self.next.unwrap_or(self.at);
+
         for _ in 0..MAX_ROUNDS {
             let reported = self.report();
             let plan = decide(&self.world, self.at);
-            wait = plan.wake_at.map(|at| at.steady.saturating_sub(self.at.steady));
-            if plan.actions.is_empty() && !reported {
-                break;
-            }
+            self.work += 1 + plan.questions;
+
+            // Without a minimum, the simulated clock might not advance.
+            let wait = plan.wake_at.map(|at| at.steady.saturating_sub(self.at.steady).max(Duration::from_secs(1)));
+            self.next = wait.map(|wait| self.at.after(wait));
+
             for action in &plan.actions {
                 self.world.apply(action, self.at.steady);
-                if let Action::Record(swap) = action
-                    && swap.spec.event != SwapEvent::Throttled
-                {
-                    self.records.push((**swap).clone());
+                match action {
+                    Action::Record(swap) if swap.spec.event != SwapEvent::Throttled => {
+                        self.records.push((**swap).clone())
+                    }
+                    Action::Assign { node, .. } => _ = self.assigned.insert(node.clone()),
+                    _ => {}
                 }
             }
             self.world.conclude(plan.outlook);
+
+            if plan.actions.is_empty() && !reported {
+                break;
+            }
         }
-        // Without a minimum, the simulated clock might not advance.
-        wait.map(|wait| wait.max(Duration::from_secs(1)))
     }
 
     /// Updates what the nodes report about their hats. Returns whether anything changed.
     fn report(&mut self) -> bool {
         let mut changed = false;
-        for name in self.snapshot.nodes.iter().map(ResourceExt::name_any) {
+        for name in std::mem::take(&mut self.assigned) {
             let Some(view) = self.world.node(&name) else { continue };
             let mut node = view.object();
             let worn = reported_hats(&node, self.at.wall, |_| false);

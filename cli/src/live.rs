@@ -53,6 +53,7 @@ impl Live {
     pub fn open(cluster: Cluster, option: String) -> anyhow::Result<Self> {
         let (sender, receiver) = mpsc::channel(BACKLOG);
         let mut view = ClusterView::of(cluster.name(), option);
+        view.is_folder = cluster.is_folder();
         let mut contact = JoinSet::new();
         let copies = match &cluster {
             Cluster::Folder(_) => Copies::default(),

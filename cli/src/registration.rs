@@ -135,6 +135,7 @@ pub fn plan(
         unschedulable: before.and_then(|spec| spec.unschedulable),
         revoked: before.and_then(|spec| spec.revoked),
         expects: options.expects.clone().or_else(|| before.and_then(|spec| spec.expects.clone())),
+        reserved: before.and_then(|spec| spec.reserved.clone()),
     };
     let labels = BTreeMap::from([(CLASS_LABEL.to_owned(), class.to_string())]);
     Ok(Registration { name: name.to_owned(), labels, spec, inventory })
@@ -158,6 +159,7 @@ impl Registration {
             interfaces: Some(inventory.interfaces),
             tunnel: before.and_then(|status| status.tunnel.clone()),
             runs: before.and_then(|status| status.runs),
+            gpu_allocator: before.and_then(|status| status.gpu_allocator),
             mesh: before.and_then(|status| status.mesh.clone()),
             hats: before.and_then(|status| status.hats.clone()),
             worn: before.and_then(|status| status.worn.clone()),

@@ -23,16 +23,15 @@ const HARDWARE: [(DeviceClass, &str, &str); 3] = [
 /// A working day of eight hours, and ten minutes for the handover.
 const TERM: i64 = 8 * 3600 + 600;
 
-/// The policy with its defaults written out: in a folder people edit the file, and nothing applies it again.
+/// The policy with its defaults written out: in a folder people edit the file, and nothing applies it again. Cooldown, warmup and the limit of
+/// bindings stay absent, because written values would also hold a sweep.
 pub fn policy() -> Result<HatPolicy, serde_saphyr::Error> {
     let shipped: HatPolicy = serde_saphyr::from_str(POLICY)?;
     let throttles = PolicyThrottles {
-        cooldown_seconds: Some(throttle::COOLDOWN_SECONDS),
         sticky_attribution_seconds: Some(throttle::STICKY_ATTRIBUTION_SECONDS),
-        warmup_seconds: Some(throttle::WARMUP_SECONDS),
-        max_bindings_per_wearer: Some(throttle::MAX_BINDINGS_PER_WEARER),
         max_new_hats_per_day: Some(throttle::MAX_NEW_HATS_PER_DAY),
         quorum_default_size: Some(throttle::QUORUM_DEFAULT_SIZE),
+        ..PolicyThrottles::default()
     };
     let tick_emit = TickEmit {
         nats_subject: Some(throttle::NATS_SUBJECT.to_owned()),

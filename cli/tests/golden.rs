@@ -30,6 +30,7 @@ mod golden {
     mod runs;
     pub mod samples;
     mod scheduling;
+    mod sharing;
     pub mod society;
     mod tokens;
     mod top;

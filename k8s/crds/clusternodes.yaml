@@ -116,12 +116,30 @@ spec:
                 - leaf
                 nullable: true
                 type: string
+              reserved:
+                description: >-
+                  Cores and memory that runs do not get, because the system and other pods need
+                  them.
+                nullable: true
+                properties:
+                  cpu:
+                    description: Number of cores, such as `2` or `500m`. Defaults to `100m`.
+                    minimum: 0.0
+                    nullable: true
+                    pattern: ^(0|[1-9][0-9]{0,5}m?)$
+                    x-kubernetes-int-or-string: true
+                  memory:
+                    description: Memory, such as `4Gi`. Defaults to `512Mi`.
+                    nullable: true
+                    pattern: ^[1-9][0-9]{0,5}[MGT]i?$
+                    type: string
+                type: object
               revoked:
                 description: "Revokes the machine: it loses all access, and nobody can get or renew a certificate under this name."
                 nullable: true
                 type: boolean
               unschedulable:
-                description: "Cordons the node: it gets no new hats. Hats that are already worn continue until they end."
+                description: "Cordons the node: it gets no new hats. Hats that are already worn continue until their terms end, and are not renewed."
                 nullable: true
                 type: boolean
             required:
@@ -132,14 +150,14 @@ spec:
               rule: "!has(self.hardwareID) || self.hardwareID == '' || !has(oldSelf.hardwareID) || oldSelf.hardwareID == '' || self.hardwareID == oldSelf.hardwareID"
           status:
             description: |-
-              Observed state of the machine. The operator writes `hats`, `mesh`, `summary.hats` and the conditions `Ready` and `IdentityConflict`.
-              The agent writes everything else.
+              Observed state of the machine. The operator writes `hats`, `mesh`, `summary.hats` and the conditions `Ready`, `IdentityConflict` and
+              `StartsPods`. The agent writes everything else.
             nullable: true
             properties:
               conditions:
                 description: >-
-                  Conditions by type. The operator writes `Ready` and `IdentityConflict`, the
-                  agent `DevicesHealthy` and `AsExpected`.
+                  Conditions by type. The operator writes `Ready`, `IdentityConflict` and
+                  `StartsPods`, the agent `DevicesHealthy` and `AsExpected`.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -294,6 +312,13 @@ spec:
                 nullable: true
                 type: array
                 x-kubernetes-list-type: atomic
+              gpuAllocator:
+                description: Who gives out the GPUs of a machine.
+                enum:
+                - hats
+                - device-plugin
+                nullable: true
+                type: string
               hats:
                 description: Hats that are assigned to the node. Written by the operator.
                 items:
@@ -334,10 +359,35 @@ spec:
                         it, and the entry stays until the agent reports `Stopped`.
                       maxLength: 16
                       type: string
+                    resources:
+                      description: Cores and memory of the run. They stay taken until the entry is removed.
+                      nullable: true
+                      properties:
+                        memoryBytes:
+                          description: Memory in bytes.
+                          format: int64
+                          minimum: 0.0
+                          type: integer
+                        millicores:
+                          description: Thousandths of a core.
+                          format: int64
+                          minimum: 0.0
+                          type: integer
+                      required:
+                      - memoryBytes
+                      - millicores
+                      type: object
                     run:
                       description: True if the binding has `spec.run`. Only then a container gets its devices.
                       nullable: true
                       type: boolean
+                    stoppingSince:
+                      description: >-
+                        Time at which the node was told to stop the hat. Only written with fair
+                        sharing, where no reservation counts on a hat that does not stop.
+                      format: date-time
+                      nullable: true
+                      type: string
                     tunnelKey:
                       description: "`spec.tunnelKey` of the binding, while the hat has `tunnel`."
                       maxLength: 80

@@ -155,9 +155,7 @@ spec:
                 pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                 type: string
               requestedAt:
-                description: >-
-                  Time of the request by the requester's clock. It is only informational. The
-                  queue is ordered by `metadata.creationTimestamp`.
+                description: "Time of the request by the requester's clock. It is only informational: the age of a request counts from `metadata.creationTimestamp`."
                 format: date-time
                 nullable: true
                 type: string
@@ -342,6 +340,14 @@ spec:
                   rule: has(self.command) != has(self.build)
                 - message: a build has files, and no env, output, ports or terminal
                   rule: "!has(self.build) || (has(self.files) && !has(self.env) && !has(self.output) && !has(self.ports) && !has(self.terminal))"
+              termSeconds:
+                description: |-
+                  A shorter term than that of the hat, in seconds. It is not renewed, and lets the request use the time before a reservation. The request
+                  waits if the hat's term is shorter. Immutable as `nodeName` is.
+                format: int64
+                minimum: 1.0
+                nullable: true
+                type: integer
               tunnelKey:
                 description: |-
                   Public ssh key whose holder may use the wearer's phones from another computer while the binding is Active. The request waits unless the
@@ -440,6 +446,8 @@ spec:
               rule: "has(self.nodeName) ? (has(oldSelf.nodeName) && self.nodeName == oldSelf.nodeName) : (!has(oldSelf.nodeName) || (has(self.cosignedBy) ? self.cosignedBy.size() : 0) > (has(oldSelf.cosignedBy) ? oldSelf.cosignedBy.size() : 0) || (has(self.verdicts) ? self.verdicts.size() : 0) > (has(oldSelf.verdicts) ? oldSelf.verdicts.size() : 0))"
             - message: "spec.devices is immutable: delete the binding and ask anew"
               rule: "has(self.devices) ? (has(oldSelf.devices) && self.devices == oldSelf.devices) : (!has(oldSelf.devices) || (has(self.cosignedBy) ? self.cosignedBy.size() : 0) > (has(oldSelf.cosignedBy) ? oldSelf.cosignedBy.size() : 0) || (has(self.verdicts) ? self.verdicts.size() : 0) > (has(oldSelf.verdicts) ? oldSelf.verdicts.size() : 0))"
+            - message: "spec.termSeconds is immutable: delete the binding and ask anew"
+              rule: "has(self.termSeconds) ? (has(oldSelf.termSeconds) && self.termSeconds == oldSelf.termSeconds) : (!has(oldSelf.termSeconds) || (has(self.cosignedBy) ? self.cosignedBy.size() : 0) > (has(oldSelf.cosignedBy) ? oldSelf.cosignedBy.size() : 0) || (has(self.verdicts) ? self.verdicts.size() : 0) > (has(oldSelf.verdicts) ? oldSelf.verdicts.size() : 0))"
             - message: "spec.tunnelKey is immutable: delete the binding and ask anew"
               rule: "has(self.tunnelKey) ? (has(oldSelf.tunnelKey) && self.tunnelKey == oldSelf.tunnelKey) : (!has(oldSelf.tunnelKey) || (has(self.cosignedBy) ? self.cosignedBy.size() : 0) > (has(oldSelf.cosignedBy) ? oldSelf.cosignedBy.size() : 0) || (has(self.verdicts) ? self.verdicts.size() : 0) > (has(oldSelf.verdicts) ? oldSelf.verdicts.size() : 0))"
             - message: "spec.run is immutable: delete the binding and ask anew; to co-sign it, upgrade hatrack"
@@ -614,6 +622,42 @@ spec:
                 - Expired
                 - Released
                 type: string
+              reservation:
+                description: The node that is being kept free for this request while it waits.
+                nullable: true
+                properties:
+                  nodeName:
+                    description: Name of the ClusterNode.
+                    maxLength: 51
+                    type: string
+                  startsBy:
+                    description: |-
+                      Time at which enough terms have ended there. The request starts as soon as the node has stopped those hats, or earlier. The time moves
+                      to a later one only after a fault or an edit.
+                    format: date-time
+                    type: string
+                required:
+                - nodeName
+                - startsBy
+                type: object
+              resources:
+                description: Cores and memory that the run takes of its node.
+                nullable: true
+                properties:
+                  memoryBytes:
+                    description: Memory in bytes.
+                    format: int64
+                    minimum: 0.0
+                    type: integer
+                  millicores:
+                    description: Thousandths of a core.
+                    format: int64
+                    minimum: 0.0
+                    type: integer
+                required:
+                - memoryBytes
+                - millicores
+                type: object
               stickyAttributionEndsAt:
                 description: End of the time in which effects of the hat are still attributed to this wearer.
                 format: date-time

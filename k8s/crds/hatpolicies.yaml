@@ -121,6 +121,13 @@ spec:
                   Kubernetes are not restricted. Defaults to true, except in a cluster that is older than this field: see `status.restrictReleaseByDefault`.
                 nullable: true
                 type: boolean
+              sharing:
+                description: Who gets the devices when several requests wait.
+                enum:
+                - Fair
+                - Oldest
+                nullable: true
+                type: string
               swapRetentionDays:
                 description: Days for which HatSwaps are kept. Defaults to 365.
                 format: int64
@@ -133,15 +140,17 @@ spec:
                 nullable: true
                 properties:
                   cooldownSeconds:
-                    description: >-
-                      Seconds after a wearer takes a hat off before the same wearer can get it again.
-                      Defaults to 300.
+                    description: |-
+                      Seconds after a wearer takes a hat off before the same wearer can get it again. Defaults to 300, and with fair sharing to 0 for a hat
+                      that only gives devices.
                     format: int64
                     minimum: 0.0
                     nullable: true
                     type: integer
                   maxBindingsPerWearer:
-                    description: Maximum number of bindings of one wearer that have not ended. Defaults to 3.
+                    description: |-
+                      Maximum number of bindings of one wearer that have not ended. Defaults to 3, which with fair sharing leaves out the hats that only give
+                      devices.
                     format: int64
                     minimum: 0.0
                     nullable: true
@@ -169,7 +178,9 @@ spec:
                     nullable: true
                     type: integer
                   warmupSeconds:
-                    description: Seconds with read-only authority before a hat becomes Active. Defaults to 180.
+                    description: |-
+                      Seconds with read-only authority before a hat becomes Active. Defaults to 180, and with fair sharing to 0 for a hat that only gives
+                      devices.
                     format: int64
                     minimum: 0.0
                     nullable: true
@@ -332,6 +343,13 @@ spec:
                   which means false.
                 nullable: true
                 type: boolean
+              sharingByDefault:
+                description: Who gets the devices when several requests wait.
+                enum:
+                - Fair
+                - Oldest
+                nullable: true
+                type: string
               swapIndex:
                 description: >-
                   For each hat, the HatSwaps that a client needs in order to explain and predict
@@ -344,7 +362,9 @@ spec:
                       maxLength: 63
                       type: string
                     names:
-                      description: Its newest HatSwaps, and those on which a cooldown or a succession depends.
+                      description: >-
+                        Its newest HatSwaps, and those on which a cooldown, a succession or a turn
+                        depends.
                       items:
                         maxLength: 253
                         type: string

@@ -360,6 +360,14 @@ spec:
                     minimum: 0.0
                     nullable: true
                     type: integer
+                  maxDevicesPerWearer:
+                    description: >-
+                      Maximum number of devices that one wearer has with this hat at the same time,
+                      over all its bindings. Unlimited if absent.
+                    format: int64
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
                   quorumGated:
                     description: Whether bindings of this hat need co-signers.
                     nullable: true
@@ -487,6 +495,34 @@ spec:
                 minimum: 0.0
                 nullable: true
                 type: integer
+              volume:
+                description: >-
+                  Where `spec.run.volume` can be mounted. Absent if the hat has no volume, or the
+                  operator may not read it.
+                nullable: true
+                properties:
+                  claim:
+                    description: Name of the claim.
+                    maxLength: 253
+                    type: string
+                  exclusive:
+                    description: Whether only one node can mount it at a time.
+                    type: boolean
+                  missing:
+                    description: Whether the claim does not exist, or is being deleted.
+                    type: boolean
+                  nodes:
+                    description: Names of the only nodes that can mount it, sorted. Absent if all can.
+                    items:
+                      maxLength: 51
+                      type: string
+                    maxItems: 4096
+                    nullable: true
+                    type: array
+                required:
+                - claim
+                type: object
+                x-kubernetes-map-type: atomic
             type: object
         required:
         - spec

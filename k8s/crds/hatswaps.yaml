@@ -134,6 +134,24 @@ spec:
                     - Expired
                     - Released
                     type: string
+                  resources:
+                    description: Cores and memory after the transition.
+                    nullable: true
+                    properties:
+                      memoryBytes:
+                        description: Memory in bytes.
+                        format: int64
+                        minimum: 0.0
+                        type: integer
+                      millicores:
+                        description: Thousandths of a core.
+                        format: int64
+                        minimum: 0.0
+                        type: integer
+                    required:
+                    - memoryBytes
+                    - millicores
+                    type: object
                   stickyAttributionEndsAt:
                     description: End of the time in which effects of the hat are still attributed to this wearer.
                     format: date-time

@@ -65,6 +65,11 @@ spec:
       message: "a node may not change spec: only people may change class, profile, unschedulable, revoked and expects"
       reason: Forbidden
     - expression: >-
+        request.operation == 'DELETE' ||
+        (request.operation == 'CREATE' ? !has(object.spec.reserved) : object.spec.?reserved == oldObject.spec.?reserved)
+      message: "a node may not set spec.reserved: only people may"
+      reason: Forbidden
+    - expression: >-
         !variables.changesSpec || oldObject.spec.?hardwareID.orValue('') == '' ||
         object.spec.?hardwareID.orValue('') == oldObject.spec.hardwareID
       message: a node may pin spec.hardwareID if it is empty, but may not change or clear it
@@ -92,9 +97,9 @@ spec:
       reason: Forbidden
     - expression: >-
         !variables.changesStatus ||
-        object.?status.?conditions.orValue([]).filter(c, c.type == 'Ready' || c.type == 'IdentityConflict') ==
-        oldObject.?status.?conditions.orValue([]).filter(c, c.type == 'Ready' || c.type == 'IdentityConflict')
-      message: a node may not write the conditions Ready and IdentityConflict
+        object.?status.?conditions.orValue([]).filter(c, c.type in ['Ready', 'IdentityConflict', 'StartsPods']) ==
+        oldObject.?status.?conditions.orValue([]).filter(c, c.type in ['Ready', 'IdentityConflict', 'StartsPods'])
+      message: a node may not write the conditions Ready, IdentityConflict and StartsPods
       reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -32,9 +32,9 @@ spec:
       message: only the operator may write status.mesh
       reason: Forbidden
     - expression: >-
-        object.?status.?conditions.orValue([]).filter(c, c.type == 'Ready' || c.type == 'IdentityConflict') ==
-        oldObject.?status.?conditions.orValue([]).filter(c, c.type == 'Ready' || c.type == 'IdentityConflict')
-      message: only the operator may write the conditions Ready and IdentityConflict
+        object.?status.?conditions.orValue([]).filter(c, c.type in ['Ready', 'IdentityConflict', 'StartsPods']) ==
+        oldObject.?status.?conditions.orValue([]).filter(c, c.type in ['Ready', 'IdentityConflict', 'StartsPods'])
+      message: only the operator may write the conditions Ready, IdentityConflict and StartsPods
       reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -120,3 +120,64 @@ subjects:
   - apiGroup: rbac.authorization.k8s.io
     kind: Group
     name: system:authenticated
+---
+# The operator places a run only where the volume of its hat can be mounted.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: hatrack:operator-volumes
+  namespace: society-runs
+  annotations:
+    argocd.argoproj.io/sync-wave: "3"
+rules:
+  - apiGroups: [""]
+    resources: [persistentvolumeclaims]
+    verbs: [get]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: hatrack:operator-volumes
+  namespace: society-runs
+  annotations:
+    argocd.argoproj.io/sync-wave: "3"
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: hatrack:operator-volumes
+subjects:
+  - apiGroup: rbac.authorization.k8s.io
+    kind: User
+    name: society:operator
+  - kind: ServiceAccount
+    name: hatrack-operator
+    namespace: society-system
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: hatrack:operator-volumes
+  annotations:
+    argocd.argoproj.io/sync-wave: "3"
+rules:
+  - apiGroups: [""]
+    resources: [persistentvolumes]
+    verbs: [get]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: hatrack:operator-volumes
+  annotations:
+    argocd.argoproj.io/sync-wave: "3"
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: hatrack:operator-volumes
+subjects:
+  - apiGroup: rbac.authorization.k8s.io
+    kind: User
+    name: society:operator
+  - kind: ServiceAccount
+    name: hatrack-operator
+    namespace: society-system

@@ -46,7 +46,7 @@ in
       default = "hats";
       description = ''
         Whether hats or pods get the GPUs of this machine. With `device-plugin`, pods request `nvidia.com/gpu`. The GPUs are
-        still listed, but no hat gets them.
+        still listed, but no hat gets them. A change needs a reboot, so that no GPU has two users.
       '';
     };
 
@@ -62,6 +62,12 @@ in
   };
 
   config = lib.mkMerge [
+    (lib.mkIf (cfg.driver != null) {
+      hatrack.agent.settings.gpu-allocator = lib.mkIf (cfg.allocator != "hats") cfg.allocator;
+      # Hats and pods would keep the GPUs that they have, and the other allocator does not know of them.
+      system.switch.inhibitors.gpu-allocator = cfg.allocator;
+    })
+
     (lib.mkIf cfg.isNvidia {
       # Lists of several modules merge, but one allowUnfreePredicate would replace another.
       nixpkgs.config.allowUnfreePackages = [
@@ -90,7 +96,8 @@ in
       system.switch.inhibitors.nvidia-driver = config.hardware.nvidia.package.version;
 
       # k3s configures the container runtimes that it finds in its PATH. Later releases of nixpkgs have this one in a separate output.
-      systemd.services.k3s.path = lib.mkIf k3s.enable (
+      # With it, any pod can ask for all GPUs, so a machine whose GPUs belong to hats does not get it.
+      systemd.services.k3s.path = lib.mkIf (k3s.enable && cfg.allocator == "device-plugin") (
         lib.unique [
           pkgs.nvidia-container-toolkit
           (lib.getOutput "tools" pkgs.nvidia-container-toolkit)
@@ -108,6 +115,7 @@ in
           kind = "RuntimeClass";
           metadata.name = "nvidia-cdi";
           handler = "nvidia-cdi";
+          scheduling.nodeSelector."society.zeta.io/gpu-allocator" = "device-plugin";
         }
         {
           apiVersion = "helm.cattle.io/v1";

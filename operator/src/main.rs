@@ -50,6 +50,7 @@ mod enroll;
 mod events;
 mod health;
 mod leader;
+mod members;
 mod mesh;
 mod metrics;
 mod node_labels;

@@ -23,7 +23,9 @@ use crate::leader::{Elector, LeaseRelease};
 use crate::metrics::Metrics;
 use crate::observe::{self, Cache};
 use crate::serve::Status;
-use crate::{enroll, health, mesh, node_labels, readiness, retention, revocation, society, unreadable, upkeep};
+use crate::{
+    enroll, health, members, mesh, node_labels, readiness, retention, revocation, society, unreadable, upkeep,
+};
 
 /// Threads for requests, watches and HTTP. Decisions run on a thread of their own.
 const THREADS: usize = 2;
@@ -121,6 +123,7 @@ fn start_leading(tasks: &mut JoinSet<()>, context: &Context) -> anyhow::Result<(
     tasks.spawn(enroll::Approver::new(context).run());
     tasks.spawn(revocation::Revoker::new(context).run());
     tasks.spawn(readiness::ConditionWriter::new(context).run());
+    tasks.spawn(members::Inspector::new(context).run());
     if let Some(writer) = mesh::ReportWriter::new(context) {
         tasks.spawn(writer.run());
     }

@@ -1,6 +1,6 @@
 //! Decides the next write to the ClusterNode. It has no I/O.
 
-use hatrack_api::cluster_node::{Class, Tunnel, WornHat};
+use hatrack_api::cluster_node::{Class, GpuAllocator, Tunnel, WornHat};
 use hatrack_api::{CLASS_LABEL, ClusterNode, ClusterNodeStatus, GROUP, VERSION};
 use hatrack_discover::condition::Declared;
 use jiff::Timestamp;
@@ -72,8 +72,12 @@ fn status_step(inputs: &Inputs, node: &ClusterNode, class: Class) -> Step {
     let declared = Declared { class, profile: inputs.config.profile };
     let name = &inputs.config.name;
     let desired = status::desired(name, observation.inventory(), node, worn, declared, inputs.now);
-    let desired =
-        ClusterNodeStatus { tunnel: inputs.tunnel.clone(), runs: inputs.config.runs.then_some(true), ..desired };
+    let desired = ClusterNodeStatus {
+        tunnel: inputs.tunnel.clone(),
+        runs: inputs.config.runs.then_some(true),
+        gpu_allocator: Some(inputs.config.gpu_allocator).filter(|allocator| *allocator != GpuAllocator::Hats),
+        ..desired
+    };
     let current = node.status.as_ref().map(status::ours).unwrap_or_default();
     if status::same(&desired, &current) {
         return Step::UpToDate;
@@ -184,6 +188,26 @@ mod tests {
         assert_eq!(step(&observed, Ownership::Ours, Some(&node(&shown)), true), Step::UpToDate);
         shown["summary"]["gpus"] = json!("1/1");
         assert!(matches!(step(&observed, Ownership::Ours, Some(&node(&shown)), true), Step::UpdateStatus { .. }));
+    }
+
+    #[test]
+    fn the_allocator_is_reported_only_if_it_is_not_the_default() {
+        for (text, reported) in [("", Value::Null), ("gpu-allocator = 'device-plugin'", json!("device-plugin"))] {
+            let config = Config { name: "a".to_owned(), class: Some(Class::Worker), ..toml::from_str(text).unwrap() };
+            let inputs = Inputs {
+                config: &config,
+                observation: &observation(&[]),
+                ownership: Ownership::Ours,
+                node: Some(&node(&json!(null))),
+                worn: Some(Vec::new()),
+                tunnel: None,
+                now: Timestamp::UNIX_EPOCH,
+                settled: true,
+            };
+
+            let Step::UpdateStatus { object, .. } = next_step(&inputs) else { panic!("no status") };
+            assert_eq!(object["status"]["gpuAllocator"], reported);
+        }
     }
 
     #[test]

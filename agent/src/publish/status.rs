@@ -28,6 +28,7 @@ pub fn desired(
         interfaces: Some(inventory.interfaces.clone()),
         tunnel: None,
         runs: None,
+        gpu_allocator: None,
         mesh: None,
         hats: None,
         worn: (!worn.is_empty()).then(|| worn.to_vec()),

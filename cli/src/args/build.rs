@@ -95,6 +95,7 @@ impl Build {
             grace: self.grace,
             node: None,
             devices: Vec::new(),
+            term: None,
             name: None,
         }
     }

@@ -23,7 +23,7 @@ use super::values::{device_count, duration, duration_between, node_name, object_
 #[command(after_help = "\
 Examples:
   hatrack wear observer
-  hatrack wear trainer --node gpu-2
+  hatrack wear trainer --node gpu-2 --for 30m
   hatrack wear trainer --timeout 10m -- python train.py
   hatrack wear phone-tester --devices phones=5 -- ./gradlew connectedCheck
   hatrack wear repair -n farm --as-service-account farm/ci --with-credentials -- ./repair-phones")]
@@ -88,6 +88,10 @@ pub struct RequestOptions {
     /// Take fewer devices than the hat grants, by the names in its requirements
     #[arg(long, value_name = "NAME=COUNT,...", value_delimiter = ',', value_parser = device_count)]
     pub devices: Vec<DeviceCount>,
+
+    /// Wear the hat only this long, such as `30m`; short work can start in the gap before a reservation [default: the term of the hat]
+    #[arg(long = "for", value_name = "DURATION", value_parser = duration_between("1s", "8760h"))]
+    pub term: Option<Duration>,
 
     /// Maximum time to wait for the hat, such as `90s` or `10m`; unlimited if not given
     #[arg(long, value_name = "DURATION", value_parser = duration)]

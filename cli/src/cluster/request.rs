@@ -23,6 +23,8 @@ pub struct HatRequest {
     pub node: Option<String>,
     /// Lower counts than those of the hat.
     pub devices: Vec<DeviceCount>,
+    /// A shorter term than that of the hat, in seconds.
+    pub term: Option<i64>,
     pub tunnel_key: Option<String>,
     pub run: Option<Run>,
     /// How long the heartbeat may stop. Without it, the binding has none.
@@ -42,6 +44,7 @@ impl HatRequest {
             wearer,
             node_name: self.node.clone(),
             devices: self.devices.clone(),
+            term_seconds: self.term,
             tunnel_key: self.tunnel_key.clone(),
             run: self.run.clone(),
             heartbeat,

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use hatrack_api::cluster_node::{WornHat, WornState, condition};
-use hatrack_api::{Agent, ClusterNode, Hat, HatBinding, HatPolicy, HatPolicySpec, HatSwap, Umwelt};
+use hatrack_api::{Agent, ClusterNode, Hat, HatBinding, HatPolicy, HatSwap, Umwelt};
 use hatrack_hats::{Action, Moment, World};
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, MicroTime, ObjectMeta, Time};
@@ -91,7 +91,7 @@ impl Snapshot {
         world
     }
 
-    /// Renews the Leases of all present nodes. A forecast repeats this as its clock advances.
+    /// Renews the Leases of all present nodes.
     pub fn renew_leases(&self, world: &mut World, now: Moment) {
         for node in self.nodes.iter().filter(|node| self.is_present(node)) {
             world.observe_lease(&renewed(&node.name_any(), now), now.steady);
@@ -122,10 +122,9 @@ impl Snapshot {
         }
     }
 
-    /// The spec of the policy `default`.
-    pub fn policy(&self) -> Option<&HatPolicySpec> {
-        let named = |policy: &&HatPolicy| policy.name_any() == hatrack_api::hat_policy::NAME;
-        self.policies.iter().find(named).map(|policy| &policy.spec)
+    /// The policy `default`.
+    pub fn policy(&self) -> Option<&HatPolicy> {
+        self.policies.iter().find(|policy| policy.name_any() == hatrack_api::hat_policy::NAME)
     }
 }
 

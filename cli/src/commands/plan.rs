@@ -29,7 +29,7 @@ pub async fn run(options: &Plan, printer: &Printer) -> anyhow::Result<Exit> {
     let now = snapshot::now();
     let until = options.until.time(now.wall);
     let horizon = Horizon { until, transitions: options.next };
-    let ahead = forecast(&snapshot, now, horizon, |_| false);
+    let ahead = forecast(&snapshot, now, horizon);
     print(&ahead, &options.output, now.wall, printer)?;
     printer.message(&summary(&ahead, until, now.wall));
     if snapshot.hats.is_empty() {

@@ -26,12 +26,13 @@ use self::session::{End, Mode, Session};
 pub use self::spec::last_values;
 use self::upload::Upload;
 use super::wear::process::Signals;
-use super::wear::{heartbeat, node, request};
+use super::wear::{heartbeat, node, request, start};
 use crate::args::Run;
 use crate::cluster::Cluster;
 use crate::cluster::kubernetes::Kubernetes;
 use crate::errors::CommandError;
 use crate::exit::Exit;
+use crate::forecast::start::Start;
 use crate::hints::apply_manifests;
 use crate::output::{Printer, yaml};
 
@@ -61,6 +62,9 @@ pub async fn run(options: &Run, printer: &Printer) -> anyhow::Result<Exit> {
     if !kubernetes.has_runs().await? {
         return Err(no_component(Kind::Command).into());
     }
+    if request.term.is_some() {
+        request::must_be_stored(&cluster, &request).await?;
+    }
     let ports = Ports::open(&options.port, printer).await?;
     let mut signals = Signals::open()?;
     let binding = cluster.request(&request).await?;
@@ -76,6 +80,15 @@ pub async fn run(options: &Run, printer: &Printer) -> anyhow::Result<Exit> {
         printer,
     };
     if !stays {
+        if let Some(start) = start::expected(&cluster, &binding).await {
+            let sentence = start::sentence(&binding, &start);
+            if let Start::Never(_) = start {
+                cluster.release(&binding).await?;
+                printer.no(&sentence);
+                return Ok(Exit::No);
+            }
+            printer.note(&sentence);
+        }
         return session.leave();
     }
     Ok(match Box::pin(session.run(upload.as_ref(), ports, &mut signals)).await? {

@@ -9,6 +9,7 @@ pub mod process;
 pub mod release;
 pub mod request;
 pub mod session;
+pub mod start;
 mod tunnel;
 pub mod wait;
 
@@ -62,6 +63,9 @@ async fn request_only(
     printer.ok(&format!("binding {name}: {} {done} {}", wearer::short(&request.spiffe_id), request.hat));
     authority::note_absence(&binding, printer);
     if !bindings::phase(&binding).is_worn() {
+        if let Some(start) = start::expected(cluster, &binding).await {
+            printer.note(&start::sentence(&binding, &start));
+        }
         let namespace =
             options.request.namespace.as_ref().map(|namespace| format!("-n {namespace} ")).unwrap_or_default();
         let option = cluster_option(cluster.folder());
@@ -110,6 +114,7 @@ fn is_same(binding: &HatBinding, request: &HatRequest) -> bool {
     same && is_live
         && has_node
         && has_devices
+        && (request.term.is_none() || request.term == binding.spec.term_seconds)
         && is_plain
         && request.name.as_ref().is_none_or(|name| *name == binding.name_any())
 }

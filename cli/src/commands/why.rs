@@ -4,15 +4,16 @@ mod advice;
 
 use std::path::Path;
 
+use hatrack_api::HatBinding;
 use hatrack_api::hat_binding::{Cosignature, Phase, condition};
 use hatrack_api::health::Reason;
 use hatrack_api::run::Run;
-use hatrack_api::{HatBinding, HatSwap};
 use hatrack_hats::throttles::Held;
 use hatrack_hats::{Moment, obstacles, placement};
 use hatrack_service::untrusted::clean;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use k8s_openapi::jiff::{SignedDuration, Timestamp};
+use k8s_openapi::jiff::Timestamp;
+use k8s_openapi::jiff::tz::TimeZone;
 use kube::ResourceExt;
 use serde::Serialize;
 use serde_json::Value;
@@ -25,7 +26,7 @@ use crate::cluster::snapshot::{self, Snapshot};
 use crate::cluster::{Cluster, missing_binding};
 use crate::errors::CommandError;
 use crate::exit::Exit;
-use crate::forecast::{Horizon, forecast};
+use crate::forecast::start::{self, Effort, Start};
 use crate::output::style::{self, paint};
 use crate::output::{Printer, lines};
 use crate::view::inventory::indented;
@@ -33,12 +34,6 @@ use crate::view::table::{Cell, Column, Table};
 use crate::view::{age, bindings, health, order, runs, wearer};
 
 const SCHEMA: &str = "hatrack.why/v1";
-
-/// How far the forecast looks ahead.
-const FORECAST_HOURS: i64 = 24;
-
-/// Maximum number of transitions in the forecast. Hats with terms of a few seconds would otherwise make it endless.
-const MAX_TRANSITIONS: usize = 500;
 
 pub async fn run(options: &Why, printer: &Printer) -> anyhow::Result<Exit> {
     let cluster = Cluster::open(&options.cluster).await?;
@@ -106,6 +101,9 @@ struct Answer {
     held: Option<Obstacle>,
     /// All obstacles, starting with those that nobody can remove.
     obstacles: Vec<Obstacle>,
+    /// When a request that waits will be worn.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    start: Option<start::Document>,
     /// Time of the request by the requester's clock.
     #[serde(skip_serializing_if = "Option::is_none")]
     requested_at: Option<String>,
@@ -186,15 +184,16 @@ impl Answer {
         };
         let mut nodes: Vec<NodeAnswer> = per_node.iter().cloned().map(answer).collect();
         nodes.sort_by(|a, b| b.fits.cmp(&a.fits).then_with(|| order::natural(&a.node, &b.node)));
-        let advisor = Advisor { world: &world, folder, binding, uid: &uid, nodes: &per_node };
+        let advisor = Advisor { world: &world, folder, binding, uid: &uid, nodes: &per_node, now };
         let problem = NodeProblem::of(snapshot, binding, &uid);
         let remedy = problem.iter().map(|problem| advisor.remedy(problem.reason, &problem.node));
         let mut changes: Vec<String> = remedy.chain(held.iter().map(|held| advisor.advice(held))).collect();
-        if waits && held.is_empty() && is_rejected(binding) {
+        let is_stuck = waits && held.is_empty() && is_rejected(binding);
+        let start = (waits && !is_stuck).then(|| start::of(snapshot, &uid, now, Effort::Thorough)).flatten();
+        if is_stuck {
             changes.push("see the operator's log: the API server may have rejected a write".to_owned());
-        } else if waits {
-            changes.push(effect_of_waiting(snapshot, &uid, now));
         }
+        changes.extend(start.iter().map(|start| effect_of_waiting(start, now.wall)));
         if waits && snapshot.lacks_umwelts {
             changes.push(snapshot::WITHOUT_UMWELTS.to_owned());
         }
@@ -211,6 +210,7 @@ impl Answer {
             problem,
             held: obstacles.first().cloned(),
             obstacles,
+            start: start.map(|start| start.document(now.wall, &TimeZone::system())),
             requested_at: binding.spec.requested_at.as_ref().map(|at| at.0.to_string()),
             run: binding.spec.run.clone(),
             cosigned_by: binding.spec.cosigned_by.clone(),
@@ -272,7 +272,10 @@ impl Answer {
         let state = clean(&self.state(binding, now));
         let problem = self.problem.iter().map(|problem| format!("{}: {}", problem.reason, problem.message));
         let lack = bindings::lack_of_authority(binding).map(str::to_owned);
-        let reasons = problem.chain(self.reasons(binding, now)).chain(lack).filter(|reason| !reason.is_empty());
+        let start =
+            self.start.as_ref().filter(|start| start.is_telling()).map(|start| format!("start: {}", start.text));
+        let reasons =
+            problem.chain(self.reasons(binding, now)).chain(lack).chain(start).filter(|reason| !reason.is_empty());
         let reasons: String = reasons.map(|reason| indented(&reason, 2, width)).collect();
         format!("{name}  {phase}: {state}\n{reasons}")
     }
@@ -315,25 +318,21 @@ fn is_rejected(binding: &HatBinding) -> bool {
 }
 
 /// Whether the request proceeds if everybody just waits.
-fn effect_of_waiting(snapshot: &Snapshot, uid: &str, now: Moment) -> String {
-    let until = now.wall.checked_add(SignedDuration::from_hours(FORECAST_HOURS)).unwrap_or(Timestamp::MAX);
-    let is_worn = |record: &HatSwap| {
-        record.spec.binding_ref.as_ref().is_some_and(|binding| binding.uid == uid)
-            && record.spec.outcome.as_ref().is_some_and(|outcome| outcome.phase.is_worn())
-    };
-    let ahead = forecast(snapshot, now, Horizon { until, transitions: MAX_TRANSITIONS }, is_worn);
-    if ahead.now.iter().any(is_worn) {
-        return "nothing: the request proceeds with the next decision. If none comes, start the operator, or in a \
-                folder run `hatrack schedule`"
-            .to_owned();
-    }
-    match ahead.later.iter().find(|record| is_worn(record)) {
-        Some(record) => {
-            let at = record.spec.occurred_at.0;
-            let left = age::between(now.wall, at);
-            format!("waiting: the request proceeds in {left} (at {at}) if the cluster does not change")
+fn effect_of_waiting(start: &Start, now: Timestamp) -> String {
+    match start {
+        Start::Now => {
+            "nothing: the request proceeds with the next decision. If none comes, start the operator, or in a \
+                       folder run `hatrack schedule`"
+                .to_owned()
         }
-        None if ahead.is_truncated => format!("waiting does not help within the next {MAX_TRANSITIONS} transitions"),
-        None => format!("waiting does not help within {FORECAST_HOURS} hours"),
+        Start::By(at, _) => format!("waiting: the request proceeds within {} (by {at})", age::between(now, *at)),
+        Start::About(at) => {
+            format!(
+                "waiting: the request proceeds in {} (at {at}) if the cluster does not change",
+                age::between(now, *at)
+            )
+        }
+        Start::After(at) => format!("waiting does not help within {}", age::between(now, *at)),
+        Start::Open | Start::Never(_) => "waiting does not help".to_owned(),
     }
 }

@@ -10,11 +10,13 @@ use hatrack_hats::supervision::current_verdict;
 use hatrack_service::untrusted::quote;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
+use k8s_openapi::jiff::tz::TimeZone;
 use kube::ResourceExt;
 
 use super::table::{Cell, Column, Table};
 use super::{age, health, order, runs, wearer};
 use crate::cluster::kind::Kind;
+use crate::forecast::start::{Start, Starts};
 use crate::output::style::{self, paint};
 
 /// The phase of a binding. `Pending` if it has no status yet.
@@ -122,22 +124,55 @@ pub fn waiting_first(bindings: &[HatBinding]) -> Vec<&HatBinding> {
     order::sorted(bindings, |binding| (Reverse(rank(binding)), binding.key()))
 }
 
+/// What a table knows about the starts of requests, beside their reservations.
+#[derive(Clone, Copy)]
+pub struct Expected<'a> {
+    pub starts: &'a Starts,
+    pub zone: &'a TimeZone,
+}
+
+impl Expected<'_> {
+    /// The reservation comes first, because the forecast may be some seconds old.
+    pub fn start(&self, binding: &HatBinding, now: Timestamp) -> Option<Start> {
+        let predicted = || self.starts.get(binding.metadata.uid.as_ref()?).cloned();
+        let start = Start::promised(binding, now).or_else(predicted)?;
+
+        (phase(binding) == Phase::Pending && !matches!(start, Start::Now | Start::Open)).then_some(start)
+    }
+}
+
 /// A table in which names have their namespaces only if there are several.
 pub fn table<'a>(bindings: impl IntoIterator<Item = &'a HatBinding>, wide: bool, now: Timestamp) -> Table {
+    table_with(bindings, Expected { starts: &Starts::new(), zone: &TimeZone::system() }, wide, now)
+}
+
+/// The same with a forecast.
+pub fn table_with<'a>(
+    bindings: impl IntoIterator<Item = &'a HatBinding>,
+    expected: Expected<'_>,
+    wide: bool,
+    now: Timestamp,
+) -> Table {
     let bindings: Vec<&HatBinding> = bindings.into_iter().collect();
     let mut namespaces: Vec<_> = bindings.iter().map(|binding| binding.namespace()).collect();
     namespaces.dedup();
-    table_of(bindings, namespaces.len() > 1, wide, now)
+    table_of(bindings, namespaces.len() > 1, expected, wide, now)
 }
 
 /// A table in which all names have their namespaces.
-pub fn full_table<'a>(bindings: impl IntoIterator<Item = &'a HatBinding>, wide: bool, now: Timestamp) -> Table {
-    table_of(bindings, true, wide, now)
+pub fn full_table<'a>(
+    bindings: impl IntoIterator<Item = &'a HatBinding>,
+    starts: &Starts,
+    wide: bool,
+    now: Timestamp,
+) -> Table {
+    table_of(bindings, true, Expected { starts, zone: &TimeZone::system() }, wide, now)
 }
 
 fn table_of<'a>(
     bindings: impl IntoIterator<Item = &'a HatBinding>,
     with_namespace: bool,
+    expected: Expected<'_>,
     wide: bool,
     now: Timestamp,
 ) -> Table {
@@ -157,11 +192,15 @@ fn table_of<'a>(
     }
     let bindings: Vec<&HatBinding> = bindings.into_iter().collect();
     let has_runs = bindings.iter().any(|binding| binding.spec.run.is_some());
+    let has_starts = bindings.iter().any(|binding| expected.start(binding, now).is_some());
+    columns.extend(has_starts.then(|| Column::text("STARTS")));
     columns.extend(has_runs.then(|| Column::text("RUNS").cut_to(16).free()));
     columns.push(Column::text("WHY").cut_to(24).free());
     let mut table = Table::new(columns);
     for binding in bindings {
         let mut cells = row(binding, with_namespace, wide, now);
+        let start = || expected.start(binding, now).map(|start| start.short(now, expected.zone));
+        cells.extend(has_starts.then(|| Cell::optional(start())));
         cells.extend(has_runs.then(|| Cell::optional(binding.spec.run.as_ref().map(runs::command))));
         cells.push(Cell::plain(why(binding, now)));
         table.row(cells);
@@ -293,6 +332,9 @@ pub fn changes(old: &HatBinding, new: &HatBinding, now: Timestamp) -> String {
     // The reason of a warmup contains the remaining time, which always differs.
     if (is_new_phase || after.phase == Phase::Pending) && reason != phase_reason(old, now) && !reason.is_empty() {
         words.push(reason);
+    }
+    if let Some(start) = Start::promised(new, now).filter(|_| before.reservation != after.reservation) {
+        words.push(format!("start: {}", start.phrase(now, &TimeZone::system())));
     }
     words.extend(new_problems(old, new));
     words.join("; ")

@@ -4,8 +4,12 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
+use hatrack_api::hat_binding::Phase;
 use hatrack_api::{Agent, ClusterNode, Hat, HatBinding, HatPolicy, HatSwap, Pheromone, Proposal, Umwelt};
+use hatrack_hats::Moment;
 use hatrack_ops::protocol::HeldRequest;
 use k8s_openapi::jiff::Timestamp;
 
@@ -14,11 +18,18 @@ use super::{bindings, changes, proposals, transitions};
 use crate::clock;
 use crate::cluster::copies::Copies;
 use crate::cluster::kind::Kind;
-use crate::cluster::snapshot::Snapshot;
+use crate::cluster::snapshot::{self, Snapshot};
 use crate::cluster::watch::Change;
+use crate::forecast::start::{self, Effort, Starts};
 
 /// Maximum number of events.
 const MAX_EVENTS: usize = 200;
+
+/// Shortest time between two forecasts, for each hundred nodes and bindings.
+const FORECAST_PAUSE: Duration = Duration::from_secs(1);
+
+/// Longest time between two forecasts.
+const FORECAST_AGE: Duration = Duration::from_mins(1);
 
 /// How current the objects of a kind are.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -83,6 +94,7 @@ pub struct ClusterView {
     pub name: String,
     /// The option that selects the cluster, for commands to type: ` --cluster lab`.
     pub option: String,
+    pub is_folder: bool,
     pub(super) nodes: Objects<ClusterNode>,
     pub(super) hats: Objects<Hat>,
     pub(super) bindings: Objects<HatBinding>,
@@ -100,6 +112,15 @@ pub struct ClusterView {
     events: VecDeque<Event>,
     /// Why the last request failed. Empty while the cluster answers.
     pub error: String,
+    forecast: Mutex<CachedStarts>,
+}
+
+/// The last forecast.
+#[derive(Debug, Default)]
+struct CachedStarts {
+    starts: Arc<Starts>,
+    made_at: Option<Timestamp>,
+    is_outdated: bool,
 }
 
 /// A kind in the view.
@@ -237,6 +258,7 @@ impl ClusterView {
             Change::Error(error) => return self.fail::<K>(&error, false, now),
         }
         objects.is_unsaved = true;
+        self.forecast.get_mut().unwrap_or_else(PoisonError::into_inner).is_outdated = true;
         self.error.clear();
         for event in described {
             self.events.push_front(event);
@@ -355,6 +377,25 @@ impl ClusterView {
         events.sort_by_key(|event| Reverse(event.at));
         events.truncate(MAX_EVENTS);
         events
+    }
+
+    /// When the waiting requests start. Empty unless all of the cluster is known as it is now.
+    pub(super) fn starts(&self, now: Timestamp) -> Arc<Starts> {
+        let sources = [&self.nodes.source, &self.hats.source, &self.bindings.source, &self.policies.source];
+        let is_known = sources.into_iter().all(|source| *source == Source::Live) && self.bindings.only.is_none();
+        if !is_known || !self.bindings.all.iter().any(|binding| bindings::phase(binding) == Phase::Pending) {
+            return Arc::default();
+        }
+
+        let mut cached = self.forecast.lock().unwrap_or_else(PoisonError::into_inner);
+        let hundreds = u32::try_from((self.nodes.all.len() + self.bindings.all.len()) / 100).unwrap_or(u32::MAX);
+        let pause = if cached.is_outdated { FORECAST_PAUSE.saturating_mul(hundreds) } else { FORECAST_AGE };
+        if cached.made_at.is_none_or(|at| now.duration_since(at).unsigned_abs() >= pause.min(FORECAST_AGE)) {
+            let snapshot = Snapshot { is_folder: self.is_folder, ..self.snapshot() };
+            let starts = start::of_all(&snapshot, Moment { wall: now, ..snapshot::now() }, Effort::Quick);
+            *cached = CachedStarts { starts: starts.into(), made_at: Some(now), is_outdated: false };
+        }
+        Arc::clone(&cached.starts)
     }
 
     /// The objects in the form that the formatters of hats need.

@@ -115,7 +115,7 @@ fn row(hat: &Hat, snapshot: &Snapshot, wide: bool, now: Timestamp) -> Vec<Cell> 
         Cell::optional(reputation.map(|percent| format!("{percent} %"))),
     ];
     if wide {
-        let limits = Limits::of(Some(hat), snapshot.policy());
+        let limits = Limits::under(Some(hat), snapshot.policy());
         cells.extend([
             Cell::optional(limits.quorum.map(|size| size.to_string())),
             Cell::plain(seconds(limits.warmup)),
@@ -237,7 +237,7 @@ fn heading(hat: &Hat, layout: Layout) -> String {
 
 fn facts(hat: &Hat, snapshot: &Snapshot, layout: Layout, now: Timestamp) -> String {
     let spec = &hat.spec;
-    let limits = Limits::of(Some(hat), snapshot.policy());
+    let limits = Limits::under(Some(hat), snapshot.policy());
     let name = hat.name_any();
     let others = || snapshot.hats.iter().map(|other| (other.name_any(), other));
     let above: Vec<_> =
@@ -250,6 +250,7 @@ fn facts(hat: &Hat, snapshot: &Snapshot, layout: Layout, now: Timestamp) -> Stri
         Some(term) => format!("{}, then {}", seconds(term), succession(hat)),
         None => "unlimited".to_owned(),
     };
+    let max_devices = spec.throttles.as_ref().and_then(|throttles| throttles.max_devices_per_wearer);
     let troubles = health::by_hat(&snapshot.nodes, &snapshot.bindings);
     let facts = [
         ("problems", problems(hat, &snapshot.world(snapshot::now()), &troubles, now)),
@@ -261,6 +262,7 @@ fn facts(hat: &Hat, snapshot: &Snapshot, layout: Layout, now: Timestamp) -> Stri
         ("run sizes", spec.run.as_ref().map(super::runs::sizes).unwrap_or_default()),
         ("run volume", spec.run.as_ref().and_then(|run| run.volume.clone()).unwrap_or_default()),
         ("wearers", spec.max_wearers.map(|max| format!("at most {max}")).unwrap_or_default()),
+        ("devices", max_devices.map(|max| format!("at most {max} for each wearer")).unwrap_or_default()),
         ("co-signers", limits.quorum.map(|size| size.to_string()).unwrap_or_default()),
         (
             "warmup",

@@ -140,6 +140,7 @@ fn trouble_with(node: &ClusterNode, devices: impl Fn(&Condition) -> String) -> S
     }
     let unmet = |kind| find(node, kind).filter(|condition| condition.status != "True");
     troubles.extend(health::reported(node));
+    troubles.extend(unmet(condition::STARTS_PODS).map(words));
     troubles.extend(unmet(condition::AS_EXPECTED).map(words));
     troubles.extend(unmet(condition::DEVICES_HEALTHY).map(devices));
     troubles.join("; ")

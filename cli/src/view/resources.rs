@@ -177,7 +177,7 @@ fn body(view: &ClusterView, resource: &Resource, query: Query<'_>) -> Option<Str
         }
         Resource::Bindings => {
             let found = items::all(view, Panel::Hats, contains);
-            list(&bindings::full_table(items::bindings_of(&found), false, now))
+            list(&bindings::full_table(items::bindings_of(&found), &view.starts(now), false, now))
         }
         Resource::Hats => {
             let mut found = view.hats.all.clone();
@@ -198,7 +198,7 @@ fn body(view: &ClusterView, resource: &Resource, query: Query<'_>) -> Option<Str
             let requests = view.bindings.all.iter().filter(|binding| binding.spec.hat == *name);
             let hat = details(&hats_table(view, std::slice::from_ref(hat), true, now));
             if view.bindings.source.has_list() {
-                [hat, list(&bindings::full_table(requests, false, now))].join("\n")
+                [hat, list(&bindings::full_table(requests, &view.starts(now), false, now))].join("\n")
             } else {
                 hat
             }
@@ -207,7 +207,7 @@ fn body(view: &ClusterView, resource: &Resource, query: Query<'_>) -> Option<Str
             // The namespace is optional.
             let is_named = |binding: &&HatBinding| binding.key() == *key || binding.name_any() == *key;
             let binding = view.bindings.all.iter().find(is_named)?;
-            details(&bindings::full_table([binding], true, now))
+            details(&bindings::full_table([binding], &view.starts(now), true, now))
         }
     })
 }
@@ -241,7 +241,7 @@ fn society(view: &ClusterView, panel: Panel, key: Option<&str>, query: Query<'_>
         let is_wide = panel == Panel::Signals;
         let is_partial = panel == Panel::Proposals && view.is_held_unknown;
         let gap = if is_partial { "the held requests of this machine are unknown\n" } else { "" };
-        let table = items::table(panel, &found, is_wide, &options);
+        let table = items::table(view, panel, &found, is_wide, &options);
         return Some(gap.to_owned() + &list_within(&table, (!is_wide).then_some(WIDTH)));
     };
     // The namespace is optional.
@@ -249,7 +249,7 @@ fn society(view: &ClusterView, panel: Panel, key: Option<&str>, query: Query<'_>
     let named: Vec<_> = items::all(view, panel, "").into_iter().filter(is_named).collect();
     match named.iter().find(|item| is_sensed(item)) {
         Some(item) => {
-            Some(facts(items::table(panel, std::slice::from_ref(item), true, &options).quoted_to(MAX_MESSAGE)))
+            Some(facts(items::table(view, panel, std::slice::from_ref(item), true, &options).quoted_to(MAX_MESSAGE)))
         }
         None => (!named.is_empty()).then(|| format!("you do not sense {key}\n")),
     }

@@ -116,13 +116,13 @@ impl Painter<'_> {
             return Some(ui_state::help());
         }
         let item = self.ui.opened(self.view)?;
-        Some(details::of(&item, &self.view.option, self.options.now))
+        Some(details::of(&item, self.view, self.options))
     }
 
     /// The table of some rows, and its width in a panel.
     fn table(&self, panel: Panel, items: &[Item<'_>], width: u16) -> (Table, usize) {
         let width = usize::from(width).saturating_sub(1);
-        (items::table(panel, items, self.wide, self.options).without_spare(WIDE_SPARE, width), width)
+        (items::table(self.view, panel, items, self.wide, self.options).without_spare(WIDE_SPARE, width), width)
     }
 
     /// The lines of the titles and of all rows, with long texts wrapped. `None` if the rows need more than `room` lines.

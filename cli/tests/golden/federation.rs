@@ -57,7 +57,7 @@ fn hats_are_compared_and_adopted() {
     assert!(renamed.contains("- a\n") && renamed.contains("- b\n") && !renamed.contains("executor"), "{renamed}");
     save(&mut session, "diff garage.jsonld trainer --manifests", "cellar/hats/trainer.yaml");
     session.note("with that manifest").run("diff garage.jsonld trainer --cluster cellar");
-    edit(&mut session, "cellar/hatpolicies/default.yaml", "cooldownSeconds: 300", "cooldownSeconds: 60");
+    edit(&mut session, "cellar/hatpolicies/default.yaml", "  throttles:\n", "  throttles:\n    cooldownSeconds: 60\n");
     session.note("with another policy").run("diff garage.jsonld tester --cluster cellar");
     assert_golden!("diff", session);
 }

@@ -9,11 +9,13 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::resources::Reserved;
+
 pub use device::{Attribute, Capacity, Device, DeviceClass, Health, HealthState, attribute, capacity};
 pub use mesh::MeshReport;
 pub use status::{
-    AddOn, Board, ClusterNodeStatus, Cpu, Disk, HatAssignment, Identity, Interface, NixosSystem, Summary, System,
-    Tunnel, WornHat, WornState, summarize_hats,
+    AddOn, Board, ClusterNodeStatus, Cpu, Disk, GpuAllocator, HatAssignment, Identity, Interface, NixosSystem, Summary,
+    System, Tunnel, WornHat, WornState, summarize_hats,
 };
 
 /// The old name of [`summarize_hats`].
@@ -31,6 +33,8 @@ pub mod condition {
     pub const READY: &str = "Ready";
     /// Written by the operator: another machine tried to register under this name.
     pub const IDENTITY_CONFLICT: &str = "IdentityConflict";
+    /// Written by the operator, for a machine with `status.runs`: its Node of Kubernetes can start the pod of a run.
+    pub const STARTS_PODS: &str = "StartsPods";
     /// Written by the agent: every device can be used.
     pub const DEVICES_HEALTHY: &str = "DevicesHealthy";
     /// Written by the agent: the machine matches `spec`.
@@ -100,7 +104,7 @@ pub struct ClusterNodeSpec {
     #[schemars(length(max = 64), regex(pattern = r"^$|^[A-Za-z0-9]([A-Za-z0-9.:_-]*[A-Za-z0-9])?$"))]
     pub hardware_id: Option<String>,
 
-    /// Cordons the node: it gets no new hats. Hats that are already worn continue until they end.
+    /// Cordons the node: it gets no new hats. Hats that are already worn continue until their terms end, and are not renewed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unschedulable: Option<bool>,
 
@@ -111,12 +115,24 @@ pub struct ClusterNodeSpec {
     /// Number of usable devices that the machine should have. If there are fewer, the condition `AsExpected` is False.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expects: Option<Expects>,
+
+    /// Cores and memory that runs do not get, because the system and other pods need them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reserved: Option<Reserved>,
 }
 
 impl ClusterNodeSpec {
     /// A spec with a class and nothing else.
     pub const fn of(class: Class) -> Self {
-        Self { class, profile: None, hardware_id: None, unschedulable: None, revoked: None, expects: None }
+        Self {
+            class,
+            profile: None,
+            hardware_id: None,
+            unschedulable: None,
+            revoked: None,
+            expects: None,
+            reserved: None,
+        }
     }
 }
 

@@ -134,6 +134,14 @@ impl HatSpec {
     pub fn has_tunnel(&self) -> bool {
         self.tunnel == Some(true)
     }
+
+    /// Whether the hat gives devices, and neither has permissions, supervises a hat nor needs co-signers.
+    pub fn only_gives_devices(&self) -> bool {
+        self.requirements.as_ref().is_some_and(|requirements| !requirements.devices.is_empty())
+            && self.authority.rules.is_empty()
+            && self.supervises.is_empty()
+            && self.throttles.as_ref().is_none_or(|throttles| throttles.quorum_gated != Some(true))
+    }
 }
 
 /// A skill of the wearers.
@@ -230,6 +238,10 @@ pub struct HatThrottles {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub warmup_seconds: Option<i64>,
+    /// Maximum number of devices that one wearer has with this hat at the same time, over all its bindings. Unlimited if absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1))]
+    pub max_devices_per_wearer: Option<i64>,
     /// Whether bindings of this hat need co-signers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quorum_gated: Option<bool>,
@@ -306,10 +318,10 @@ pub struct Succession {
 /// How the next wearer is chosen.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum SuccessionPolicy {
-    /// The longest-waiting eligible request gets the hat.
+    /// The eligible request whose turn it is gets the hat. For a hat without devices, that is the oldest.
     #[default]
     Queue,
-    /// As `Queue`, but if no eligible request waits, the wearer's term starts again.
+    /// As `Queue`, but the wearer's term starts again unless a request waits for its place, or its node is cordoned.
     Renew,
     /// Nobody succeeds the wearer. Only requests that are created after the end of the term are admitted.
     None,
@@ -332,9 +344,33 @@ pub struct HatStatus {
     #[schemars(length(max = 4096))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub current_wearers: Vec<String>,
+    /// Where `spec.run.volume` can be mounted. Absent if the hat has no volume, or the operator may not read it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub volume: Option<VolumeStatus>,
     /// Conditions by type: `GraphValid`, `QuorumReached`, and `RequirementsValid` while an expression does not compile.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".to_owned()]))]
     pub conditions: Vec<Condition>,
+}
+
+/// Where a PersistentVolumeClaim can be mounted.
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-map-type" = "atomic"))]
+#[non_exhaustive]
+pub struct VolumeStatus {
+    /// Name of the claim.
+    #[schemars(length(max = 253))]
+    pub claim: String,
+    /// Whether the claim does not exist, or is being deleted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub missing: bool,
+    /// Names of the only nodes that can mount it, sorted. Absent if all can.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 4096), inner(length(max = 51)))]
+    pub nodes: Option<Vec<String>>,
+    /// Whether only one node can mount it at a time.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub exclusive: bool,
 }

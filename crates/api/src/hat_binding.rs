@@ -7,6 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::hat::Authority;
 use crate::patterns;
+use crate::resources::Resources;
 use crate::run::Run;
 
 /// The finalizer that keeps a deleted binding until its end is recorded and its authority is revoked. The operator adds it to a
@@ -91,6 +92,7 @@ fn immutable(field: &str) -> kube::core::Rule {
     validation = Rule::new("self.wearer == oldSelf.wearer").message("spec.wearer is immutable: delete the binding and ask anew"),
     validation = immutable("nodeName"),
     validation = immutable("devices"),
+    validation = immutable("termSeconds"),
     validation = immutable("tunnelKey"),
     // A program that drops the command cannot have shown it to its co-signer.
     validation = Rule::new("has(self.run) ? (has(oldSelf.run) && self.run == oldSelf.run) : (!has(oldSelf.run) || \
@@ -136,6 +138,12 @@ pub struct HatBindingSpec {
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".to_owned()]))]
     pub devices: Vec<DeviceCount>,
 
+    /// A shorter term than that of the hat, in seconds. It is not renewed, and lets the request use the time before a reservation. The request
+    /// waits if the hat's term is shorter. Immutable as `nodeName` is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1))]
+    pub term_seconds: Option<i64>,
+
     /// Public ssh key whose holder may use the wearer's phones from another computer while the binding is Active. The request waits unless the
     /// hat has `tunnel`, and gets only a node with `status.tunnel`. Immutable as `nodeName` is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -165,7 +173,7 @@ pub struct HatBindingSpec {
     #[x_kube(merge_strategy = ListMerge::Map(vec!["by".to_owned(), "at".to_owned()]))]
     pub verdicts: Vec<Verdict>,
 
-    /// Time of the request by the requester's clock. It is only informational. The queue is ordered by `metadata.creationTimestamp`.
+    /// Time of the request by the requester's clock. It is only informational: the age of a request counts from `metadata.creationTimestamp`.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "informational_time")]
     pub requested_at: Option<Time>,
 }
@@ -176,7 +184,7 @@ fn informational_time<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Opti
 }
 
 /// The number of devices for one device request of the hat.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq, Hash)]
 #[serde(rename_all = "camelCase")]
 pub struct DeviceCount {
     /// Name of the entry in the hat's `requirements.devices`.
@@ -362,6 +370,12 @@ pub struct HatBindingStatus {
     #[schemars(length(max = 64), inner(length(max = 63)))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub devices: Vec<String>,
+    /// Cores and memory that the run takes of its node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resources: Option<Resources>,
+    /// The node that is being kept free for this request while it waits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reservation: Option<Reservation>,
     /// Time when the hat was put on. It does not change when the hat moves to another node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bound_at: Option<Time>,
@@ -386,6 +400,26 @@ pub struct HatBindingStatus {
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".to_owned()]))]
     pub conditions: Vec<Condition>,
+}
+
+/// The promise that a request gets a node.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct Reservation {
+    /// Name of the ClusterNode.
+    #[schemars(length(max = 51))]
+    pub node_name: String,
+    /// Time at which enough terms have ended there. The request starts as soon as the node has stopped those hats, or earlier. The time moves
+    /// to a later one only after a fault or an edit.
+    pub starts_by: Time,
+}
+
+impl Reservation {
+    /// The promise of this node at this time.
+    pub const fn new(node_name: String, starts_by: Time) -> Self {
+        Self { node_name, starts_by }
+    }
 }
 
 #[cfg(test)]

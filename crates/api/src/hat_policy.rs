@@ -36,6 +36,11 @@ pub struct HatPolicySpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub throttles: Option<PolicyThrottles>,
 
+    /// Who gets the devices when several requests wait. Defaults to `Fair`, except in a cluster that is older than this field: see
+    /// `status.sharingByDefault`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sharing: Option<Sharing>,
+
     /// Days for which HatSwaps are kept. Defaults to 365.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 36500))]
@@ -91,7 +96,28 @@ pub enum EnrollmentToken {
     Bootstrap,
 }
 
+/// Who gets the devices when several requests wait.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Sharing {
+    /// Wearers take turns, and a request that others would pass gets a reservation. Hats that only give devices are outside the default
+    /// warmup, cooldown and limit of bindings.
+    Fair,
+    /// The oldest request that fits goes first, and nothing is reserved.
+    Oldest,
+}
+
 impl HatPolicy {
+    /// Who gets the devices when several requests wait. A policy without a status is that of a new cluster.
+    pub fn sharing(&self) -> Sharing {
+        let by_default = match &self.status {
+            Some(status) => status.sharing_by_default.unwrap_or(Sharing::Oldest),
+            None => Sharing::Fair,
+        };
+
+        self.spec.sharing.unwrap_or(by_default)
+    }
+
     /// The kind of new enrollment tokens. Every operator writes a status at once, so a policy without one is that of a new cluster.
     pub fn enrollment_token(&self) -> EnrollmentToken {
         let by_default = match &self.status {
@@ -107,7 +133,8 @@ impl HatPolicy {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct PolicyThrottles {
-    /// Seconds after a wearer takes a hat off before the same wearer can get it again. Defaults to 300.
+    /// Seconds after a wearer takes a hat off before the same wearer can get it again. Defaults to 300, and with fair sharing to 0 for a hat
+    /// that only gives devices.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub cooldown_seconds: Option<i64>,
@@ -115,11 +142,13 @@ pub struct PolicyThrottles {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub sticky_attribution_seconds: Option<i64>,
-    /// Seconds with read-only authority before a hat becomes Active. Defaults to 180.
+    /// Seconds with read-only authority before a hat becomes Active. Defaults to 180, and with fair sharing to 0 for a hat that only gives
+    /// devices.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub warmup_seconds: Option<i64>,
-    /// Maximum number of bindings of one wearer that have not ended. Defaults to 3.
+    /// Maximum number of bindings of one wearer that have not ended. Defaults to 3, which with fair sharing leaves out the hats that only give
+    /// devices.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub max_bindings_per_wearer: Option<i64>,
@@ -240,6 +269,10 @@ pub struct HatPolicyStatus {
     /// which means `Bootstrap`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub enrollment_token_by_default: Option<EnrollmentToken>,
+    /// The value of an absent `spec.sharing`. The operator sets it in a HatPolicy that has no status yet, so an upgrade leaves it absent, which
+    /// means `Oldest`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sharing_by_default: Option<Sharing>,
     /// The verdicts that decide who is on probation, now or later. They are copied from the bindings, and apply after those are deleted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 256))]
@@ -326,7 +359,7 @@ pub struct SwapsOfHat {
     /// Name of the hat.
     #[schemars(length(max = 63))]
     pub hat: String,
-    /// Its newest HatSwaps, and those on which a cooldown or a succession depends.
+    /// Its newest HatSwaps, and those on which a cooldown, a succession or a turn depends.
     #[schemars(length(max = 2048), inner(length(max = 253)))]
     pub names: Vec<String>,
 }

@@ -24,6 +24,7 @@ pub mod person;
 pub mod pheromone;
 pub mod proposal;
 pub mod quantity;
+pub mod resources;
 pub mod run;
 pub mod umwelt;
 

@@ -8,6 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::build::{self, Build};
+use crate::resources::{self, Resources};
 use crate::{patterns, quantity};
 
 /// Namespace of the Jobs, pods, claims and volumes of runs.
@@ -190,6 +191,11 @@ impl Size {
     pub fn bytes(&self) -> u64 {
         let bytes = quantity::to_whole(&Quantity(self.memory.clone()));
         bytes.and_then(|bytes| bytes.try_into().ok()).unwrap_or_default()
+    }
+
+    /// `cpu` and `memory` as numbers.
+    pub fn resources(&self) -> Resources {
+        Resources::new(resources::millicores(&self.cpu), resources::bytes(&self.memory))
     }
 }
 

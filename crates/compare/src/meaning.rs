@@ -58,6 +58,7 @@ impl<'a> Meaning<'a> {
             cooldown_seconds,
             sticky_attribution_seconds,
             warmup_seconds,
+            max_devices_per_wearer,
             quorum_gated,
             quorum_size,
             conflicts_with: _,
@@ -79,10 +80,11 @@ impl<'a> Meaning<'a> {
             ("runs", or(run.as_ref().map(|run| if run.build { "builds" } else { "commands" }), "nothing")),
         ];
         let succession = term.map(|_| ("succession", format!("{:?}", succession.clone().unwrap_or_default().policy)));
+        let cap = ("devices per wearer", or(max_devices_per_wearer, "unlimited"));
         Ok(Self {
             permissions: Permissions::of(authority, quorum_gated == Some(true), budget)?,
             settings,
-            details: succession.into_iter().chain(run.iter().flat_map(details_of_runs)).collect(),
+            details: succession.into_iter().chain([cap]).chain(run.iter().flat_map(details_of_runs)).collect(),
             requirements: requirements.as_ref(),
             supervises: supervises.iter().map(String::as_str).collect(),
             supervisors: BTreeSet::new(),

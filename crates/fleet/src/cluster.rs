@@ -11,6 +11,7 @@ use hatrack_api::{ClusterNode, SYSTEM_NAMESPACE};
 use hatrack_client::{Decoded, Flaw, kubeconfig};
 use hatrack_service::error::{WithHint as _, refusal};
 use jiff::Timestamp;
+use jiff::tz::TimeZone;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -22,7 +23,7 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use crate::process::within;
-use crate::terminal::say;
+use crate::terminal::{count, say};
 
 /// Marks the cordons of an update, so that a later run can lift them and leaves those of people.
 const CORDON_MARK: &str = "society.zeta.io/cordoned-by-update";
@@ -64,6 +65,8 @@ pub struct Hat {
     pub binding: String,
     pub name: String,
     pub runs: bool,
+    /// The end of the term, if the hat carries a run.
+    pub run_ends: Option<Timestamp>,
 }
 
 impl Member {
@@ -92,7 +95,12 @@ impl Member {
             excused: devices.clone().filter(|device| is_excused(device)).map(|device| device.name.clone()).collect(),
             devices: devices.map(|device| (device.name.clone(), device.health.state)).collect(),
             hats: hats
-                .map(|hat| Hat { binding: hat.binding.clone(), name: hat.name.clone(), runs: runs(&hat.binding) })
+                .map(|hat| Hat {
+                    binding: hat.binding.clone(),
+                    name: hat.name.clone(),
+                    runs: runs(&hat.binding),
+                    run_ends: hat.expires_at.as_ref().filter(|_| hat.run == Some(true)).map(|ends| ends.0),
+                })
                 .collect(),
             kubelet: node.map(|node| {
                 let mut conditions = node.status.iter().flat_map(|status| status.conditions.iter().flatten());
@@ -100,6 +108,14 @@ impl Member {
             }),
             cordon,
         })
+    }
+
+    /// Its runs within a sentence; `None` if it has none.
+    pub fn runs(&self) -> Option<String> {
+        let ends = || self.hats.iter().filter_map(|hat| hat.run_ends);
+        let last = ends().max()?.to_zoned(TimeZone::system());
+
+        Some(format!("{} (until {} at the latest)", count(ends().count(), "run"), last.strftime("%a %H:%M")))
     }
 
     /// Whether agent and kubelet are Ready.

@@ -71,6 +71,12 @@ pub struct Options {
     /// Only lift the cordons that a killed update has left
     #[arg(long, conflicts_with_all = ["names", "dry_run"])]
     uncordon: bool,
+    /// Drain a machine at once, which stops its runs, instead of waiting for them
+    #[arg(long)]
+    stop_runs: bool,
+    /// How long a cordoned machine waits for its runs to end
+    #[arg(long, value_name = "TIME", default_value = "24h", value_parser = duration, conflicts_with = "stop_runs")]
+    run_timeout: Duration,
     /// How long a machine may take to drain, and to become as good as before
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = duration)]
     timeout: Duration,
@@ -107,6 +113,7 @@ pub async fn run(flake: &Flake, options: &Options) -> Result<ExitCode> {
         settle: options.settle,
         pause: options.pause,
         rebuild: options.volume_timeout,
+        runs: (!options.stop_runs).then_some(options.run_timeout),
     };
     let remote = Remote { hosts: &flake.hosts, cluster, members, lease, timing, progress: Progress::new() };
     if options.uncordon {
@@ -114,7 +121,7 @@ pub async fn run(flake: &Flake, options: &Options) -> Result<ExitCode> {
     }
 
     let plan = make_plan(flake, options, &remote).await?;
-    summary::show_plan(&plan, members);
+    summary::show_plan(&plan, members, !options.stop_runs);
     if options.dry_run {
         return Ok(ExitCode::SUCCESS);
     }

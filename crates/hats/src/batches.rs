@@ -22,6 +22,8 @@ enum Stage {
     Off,
     /// Records of all other transitions, and of requests that wait.
     On,
+    /// Statuses with a reservation. The promise holds only if the admissions before it are recorded.
+    Reserve,
     Fence,
     /// Hats of nodes, and grants. Both follow from the statuses of the bindings, and not from each other.
     Effect,
@@ -34,6 +36,7 @@ enum Stage {
 /// `None` for actions that belong to the record before or after them.
 fn stage(action: &Action) -> Option<Stage> {
     match action {
+        Action::SetStatus { status, .. } if status.reservation.is_some() => Some(Stage::Reserve),
         Action::Finalize { .. } | Action::SetStatus { .. } => None,
         Action::Record(swap) if swap.spec.event == SwapEvent::SwapOff => Some(Stage::Off),
         Action::Record(_) => Some(Stage::On),

@@ -16,9 +16,11 @@ fn names(hat: &Hat, other: &str) -> bool {
 
 pub(crate) fn none_worn(request: &Request<'_>) -> Result<(), Held> {
     let hat = &request.binding.spec.hat;
-    for id in request.world.worn_of_wearer(request.wearer()).filter(|id| *id != request.id) {
-        let Some(other) = request.world.bound(id) else { continue };
-        let name = &other.spec.hat;
+    if request.world.live_of_wearer.count(request.wearer()) <= 1 {
+        return Ok(());
+    }
+
+    for (name, _) in request.world.worn_by(request.wearer()) {
         let conflicts = match request.world.hat(name) {
             Some(worn) => conflict((hat, request.hat), (name, worn)),
             // The worn hat was deleted and is about to come off. Only the requested hat can tell.

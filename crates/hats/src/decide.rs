@@ -3,15 +3,18 @@
 //! A decision tries its actions on a copy of the world, one after the other, so that two requests for one device are decided in order. It ends when
 //! no further action follows, so deciding again after the plan was carried out gives an empty plan.
 //!
-//! Each pass completes recorded transitions, fences silent nodes, ends bindings, withdraws authority and frees devices, considers waiting requests by
-//! age, gives authority, and updates statuses. It processes only the items in the work queue. Items that an action adds are processed in the same
+//! Each pass completes recorded transitions, fences silent nodes, ends bindings, withdraws authority and frees devices, admits requests for devices
+//! by turns, considers the other requests by age, gives authority, and updates statuses. It processes only the items in the work queue. Items that an action adds are processed in the same
 //! pass if their step is still ahead, else in the next.
 
 mod endings;
 mod health;
 mod heartbeat;
 mod nodes;
+mod queue;
+mod renewal;
 mod retention;
+mod sharing;
 mod status;
 mod transition;
 
@@ -20,19 +23,19 @@ use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hatrack_api::hat::SuccessionPolicy;
 use hatrack_api::hat_binding::{HatBinding, Phase, VerdictAction};
 use hatrack_api::hat_policy::WearerVerdict;
 use hatrack_api::hat_swap::PreviousWearer;
+use hatrack_api::resources::Resources;
 use hatrack_api::{Hat, HatPolicySpec, HatSpec};
 use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 pub use self::endings::decide_endings;
 use crate::action::{Action, Plan};
 use crate::lifecycle::{Cause, complete};
 use crate::moment::Moment;
 use crate::objects::status_of;
+use crate::placement::demand::Demand;
 use crate::placement::{Placement, place};
 use crate::probation::Verdicts;
 use crate::record::{record, throttled_name};
@@ -55,17 +58,10 @@ pub fn decide_by(world: &World, now: Moment, rules: Rules) -> Plan {
     decide_at_most(world, now, rules, NonZeroUsize::MAX)
 }
 
-/// As [`decide_by`], but records the answers to at most so many requests, the oldest first. The others are left to the next decision, which is
+/// As [`decide_by`], but records the answers to at most so many requests, in the order in which they are considered. The others are left to the next decision, which is
 /// due at once. Hats that end are never left.
 pub fn decide_at_most(world: &World, now: Moment, rules: Rules, requests: NonZeroUsize) -> Plan {
-    let mut decision = Decision {
-        world: world.clone(),
-        rules,
-        now: now.whole_second(),
-        actions: vec![],
-        questions: 0,
-        answers_left: requests.get(),
-    };
+    let mut decision = Decision::new(world.clone(), rules, now, requests.get());
     decision.world.invalidate_due(decision.now);
     for _ in 0..MAX_PASSES {
         let before = decision.actions.len();
@@ -87,7 +83,7 @@ pub fn decide_at_most(world: &World, now: Moment, rules: Rules, requests: NonZer
 pub fn why(world: &World, uid: &str, now: Moment) -> Option<Result<(), Held>> {
     let id = Id::from(uid);
     let binding = world.bound(&id).filter(|binding| status_of(binding).phase == Phase::Pending)?;
-    Some(assess(world, Rules::default(), &id, binding, now).map(|_| ()))
+    Some(assess(world, &id, binding, now).map(|_| ()))
 }
 
 /// Every rule that holds a request, in the order in which they are checked. Empty if none does, or if the binding does not exist or is not Pending.
@@ -101,8 +97,7 @@ pub fn obstacles(world: &World, uid: &str, now: Moment) -> Vec<Held> {
         (policy, hat) => return policy.err().into_iter().chain(hat.err()).collect(),
     };
     let mut found = throttles::obstacles(&Request { world, id: &id, binding, hat, policy, now: now.wall });
-    let unschedulable = place(world, &id, binding, true, now.steady).err();
-    found.extend(unschedulable.map(|reason| Held::new(Rule::Unschedulable, reason)));
+    found.extend(find_place(world, &id, binding, now).err());
     found
 }
 
@@ -110,11 +105,14 @@ pub fn obstacles(world: &World, uid: &str, now: Moment) -> Vec<Held> {
 pub(crate) struct Admission {
     pub cause: Cause,
     pub placement: Option<Placement>,
+    /// What a run takes of its node.
+    pub resources: Option<Resources>,
     pub previous: Option<PreviousWearer>,
 }
 
 /// Checks all rules and places the request.
-fn assess(world: &World, rules: Rules, id: &Id, binding: &HatBinding, now: Moment) -> Result<Admission, Held> {
+fn assess(world: &World, id: &Id, binding: &HatBinding, now: Moment) -> Result<Admission, Held> {
+    let rules = world.rules;
     let name = &binding.spec.hat;
     // With the rule disabled, a missing object counts as an empty one.
     let (no_policy, no_hat);
@@ -134,10 +132,9 @@ fn assess(world: &World, rules: Rules, id: &Id, binding: &HatBinding, now: Momen
     };
     let request = Request { world, id, binding, hat, policy, now: now.wall };
     admit(rules, &request)?;
-    let placement = match place(world, id, binding, rules.has(Rule::Exclusive), now.steady) {
-        Ok(placement) => placement,
-        Err(_) if !rules.has(Rule::Unschedulable) => None,
-        Err(reason) => return Err(Held::new(Rule::Unschedulable, reason)),
+    let (placement, resources) = match find_place(world, id, binding, now) {
+        Err(held) if !rules.has(held.rule) => (None, None),
+        found => found?,
     };
     let previous = succession::predecessor(world, name, hat).filter(|_| !request.was_worn());
     let cause = match &previous {
@@ -145,7 +142,20 @@ fn assess(world: &World, rules: Rules, id: &Id, binding: &HatBinding, now: Momen
         Some(_) => Cause::Succeeded,
         None => Cause::Admitted,
     };
-    Ok(Admission { cause, placement, previous })
+    Ok(Admission { cause, placement, resources, previous })
+}
+
+/// The place of a request if it needs one, and what its run takes there.
+fn find_place(
+    world: &World,
+    id: &Id,
+    binding: &HatBinding,
+    now: Moment,
+) -> Result<(Option<Placement>, Option<Resources>), Held> {
+    let unschedulable = |reason: String| Held::new(Rule::Unschedulable, reason);
+    let Some(demand) = Demand::of(world, id, binding, now).map_err(unschedulable)? else { return Ok((None, None)) };
+
+    Ok((Some(place(world, &demand).map_err(unschedulable)?), demand.resources()))
 }
 
 /// The policy and the hat of a request, which holds it if one is missing.
@@ -171,7 +181,6 @@ fn hat_of<'a>(world: &'a World, name: &str) -> Result<&'a Hat, Held> {
 /// A decision in progress, with the world after its actions.
 struct Decision {
     world: World,
-    rules: Rules,
     now: Moment,
     actions: Vec<Action>,
     questions: usize,
@@ -180,6 +189,12 @@ struct Decision {
 }
 
 impl Decision {
+    fn new(mut world: World, rules: Rules, now: Moment, answers_left: usize) -> Self {
+        world.rules = rules;
+
+        Self { world, now: now.whole_second(), actions: vec![], questions: 0, answers_left }
+    }
+
     fn pass(&mut self) {
         self.each_binding(Step::Complete, Self::finish_recorded);
         self.each_name(NameTask::Fence, Self::fence);
@@ -189,6 +204,8 @@ impl Decision {
         self.each_name(NameTask::Assign, Self::assign);
         self.each_uid(UidTask::Withdraw, Self::withdraw);
         self.remember_new_hats();
+        self.share();
+        self.world.queue_named_requests();
         self.each_binding(Step::Admit, Self::consider);
         self.each_name(NameTask::Assign, Self::assign);
         self.each_uid(UidTask::Grant, Self::grant);
@@ -330,41 +347,14 @@ impl Decision {
     fn term_end(&mut self, id: &Id, binding: &HatBinding) -> Option<(Cause, String)> {
         let status = status_of(binding);
         let ends = status.expires_at.as_ref()?.0;
-        if ends > self.now.wall || !self.rules.has(Rule::Term) {
+        if ends > self.now.wall || !self.world.rules.has(Rule::Term) {
             self.wake_at(ends);
             return None;
         }
-        let hat = self.world.hat(&binding.spec.hat);
-        let is_renewable = status.phase == Phase::Active
-            && self.world.policy.is_some()
-            && self.world.unreadable_binding(id).is_none()
-            && Verdicts::on_wearer_of(&self.world, binding).probation(self.now.wall).is_none()
-            && hat.is_some_and(|hat| {
-                hat.metadata.deletion_timestamp.is_none() && succession::policy(hat) == SuccessionPolicy::Renew
-            });
-        if is_renewable && self.may_be_active(id, binding) && !self.blocks_a_request(id, binding) {
+        if self.may_renew(id, binding) {
             return Some((Cause::Renewed, "the term ended and nobody waits for the hat".to_owned()));
         }
         Some((Cause::TermEnded, format!("the term ended at {ends}")))
-    }
-
-    /// Whether a request would be admitted if this binding ended, and only then. Hats that are already stopping make room in either case.
-    fn blocks_a_request(&self, id: &Id, binding: &HatBinding) -> bool {
-        let mut with = self.world.clone();
-        with.assume_stopped(self.now);
-        let mut without = with.clone();
-        let mut ended = status_of(binding).clone();
-        (ended.phase, ended.ended_at) = (Phase::Expired, Some(Time(self.now.wall)));
-        without.apply(&Action::SetStatus { binding: id.to_string(), status: Box::new(ended) }, self.now.steady);
-        without.assume_stopped(self.now);
-        let others = self.world.live_of_hat.get(binding.spec.hat.as_str()).into_iter().flatten();
-        others.filter(|other| *other != id).any(|other| {
-            let is_admitted = |world: &World| {
-                let request = world.bound(other).filter(|binding| status_of(binding).phase == Phase::Pending)?;
-                Some(assess(world, self.rules, other, request, self.now).is_ok())
-            };
-            is_admitted(&without) == Some(true) && is_admitted(&with) == Some(false)
-        })
     }
 
     /// The grant of a quorum or of the bootstrap exception, and the end of that exception.
@@ -430,14 +420,14 @@ impl Decision {
         if let Some(ends) = ends {
             self.wake_at(ends);
         }
-        ends.is_none_or(|ends| ends <= self.now.wall) || !self.rules.has(Rule::Warmup)
+        ends.is_none_or(|ends| ends <= self.now.wall) || !self.world.rules.has(Rule::Warmup)
     }
 
     /// Whether a binding may have full authority: policy and hat exist, and a quorum if the hat needs one.
     fn may_be_active(&self, id: &Id, binding: &HatBinding) -> bool {
         let Ok((policy, hat)) = known(&self.world, binding) else { return false };
         let request = Request { world: &self.world, id, binding, hat, policy, now: self.now.wall };
-        !self.rules.has(Rule::Quorum) || quorum::met(&request).is_ok()
+        !self.world.rules.has(Rule::Quorum) || quorum::met(&request).is_ok()
     }
 
     /// Admits a waiting request, or says what holds it.
@@ -451,18 +441,21 @@ impl Decision {
             return;
         }
         self.world.rank(&binding.spec.hat);
-        match assess(&self.world, self.rules, id, &binding, self.now) {
-            Ok(admission) => {
-                let hat = &binding.spec.hat;
-                let message = match &admission.placement {
-                    Some(placement) => format!("{hat} is worn on node {}", placement.node),
-                    None => format!("{hat} is worn"),
-                };
-                self.make_transition(id, binding, admission.cause, &message, Some(admission));
-                self.answers_left -= 1;
-            }
+        match assess(&self.world, id, &binding, self.now) {
+            Ok(admission) => self.admit(id, binding, admission),
             Err(held) => self.hold(id, &binding, &held),
         }
+    }
+
+    fn admit(&mut self, id: &Id, binding: Arc<HatBinding>, admission: Admission) {
+        let hat = &binding.spec.hat;
+        let message = match &admission.placement {
+            Some(placement) => format!("{hat} is worn on node {}", placement.node),
+            None => format!("{hat} is worn"),
+        };
+
+        self.make_transition(id, binding, admission.cause, &message, Some(admission));
+        self.answers_left -= 1;
     }
 
     /// Records that a rule holds a request, once for each rule between two transitions, and writes the reason to its status.
@@ -470,6 +463,7 @@ impl Decision {
         if let Some(until) = held.until {
             self.wake_at(until);
         }
+        self.wake_when_stuck(binding);
         self.finalize(id, binding);
         let name = throttled_name(&id.to_string(), status_of(binding).transitions, held.rule.as_str());
         if self.world.swap(&name).is_none() {
@@ -482,7 +476,7 @@ impl Decision {
     }
 
     fn limits(&self, binding: &HatBinding) -> Limits {
-        Limits::of(self.world.hat(&binding.spec.hat), self.world.policy.as_ref().map(|policy| &policy.spec))
+        Limits::in_world(&self.world, self.world.hat(&binding.spec.hat))
     }
 }
 

@@ -22,7 +22,7 @@ pub enum Misfit {
     Stopping,
     /// It has the maximum number of hats.
     Full,
-    /// A node expression is false.
+    /// A node expression is false, or the node has a [`Lack`].
     Expression(String),
     /// It has no device of this class.
     NoDevice(DeviceClass),
@@ -72,6 +72,75 @@ pub enum Misfit {
     },
 }
 
+/// What a node lacks beside devices. [`Misfit`] is released without these, so each is one of its expressions, with a text that no hat can have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Lack {
+    /// It has fewer cores than the run needs.
+    Cores,
+    /// It has less memory than the run needs.
+    Memory,
+    /// Other runs have the cores.
+    FreeCores,
+    /// Other runs have the memory.
+    FreeMemory,
+    /// Its Node of Kubernetes starts no pod.
+    Pods,
+    /// The claim of the hat's volume does not exist.
+    Claim,
+    /// The hat's volume belongs to other nodes.
+    Volume,
+    /// Another node has mounted the hat's volume, and only one can.
+    FreeVolume,
+    /// It is reserved for a request that this one would delay.
+    Reservation,
+}
+
+impl Lack {
+    const ALL: [Self; 9] = [
+        Self::Cores,
+        Self::Memory,
+        Self::FreeCores,
+        Self::FreeMemory,
+        Self::Pods,
+        Self::Claim,
+        Self::Volume,
+        Self::FreeVolume,
+        Self::Reservation,
+    ];
+
+    /// The lack that a misfit stands for, if any.
+    pub fn of(misfit: &Misfit) -> Option<Self> {
+        let Misfit::Expression(text) = misfit else { return None };
+
+        Self::ALL.into_iter().find(|lack| text.strip_prefix('#') == Some(lack.words().1))
+    }
+
+    /// The verb for one node and for several, and the rest of the sentence.
+    const fn words(self) -> ([&'static str; 2], &'static str) {
+        const HAS: [&str; 2] = ["has", "have"];
+        const CANNOT: [&str; 2] = ["cannot", "cannot"];
+
+        match self {
+            Self::Cores => (HAS, "too few cores for the run"),
+            Self::Memory => (HAS, "too little memory for the run"),
+            Self::FreeCores => (HAS, "too few free cores"),
+            Self::FreeMemory => (HAS, "too little free memory"),
+            Self::Pods => (CANNOT, "start pods"),
+            Self::Claim => (CANNOT, "mount the hat's volume, whose claim does not exist"),
+            Self::Volume => (CANNOT, "mount the hat's volume"),
+            Self::FreeVolume => (CANNOT, "mount the hat's volume while another node has it"),
+            Self::Reservation => (["is", "are"], "reserved for another request"),
+        }
+    }
+}
+
+impl From<Lack> for Misfit {
+    fn from(lack: Lack) -> Self {
+        Self::Expression(format!("#{}", lack.words().1))
+    }
+}
+
 /// For one node: `has no gpu`.
 impl std::fmt::Display for Misfit {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -93,9 +162,18 @@ impl Misfit {
         matches!(self, Self::Fails { .. })
     }
 
+    /// Whether the node may have the devices once their holders are gone.
+    pub(crate) fn is_about_holders(&self) -> bool {
+        matches!(self, Self::InUse(_) | Self::TooFew { in_use: true, .. })
+    }
+
     /// For a number of nodes: `3 have no gpu`.
     pub(crate) fn of(&self, nodes: usize) -> String {
         let one = nodes == 1;
+        if let Some((verbs, rest)) = Lack::of(self).map(Lack::words) {
+            return format!("{nodes} {} {rest}", verbs[usize::from(!one)]);
+        }
+
         let (is, has, does, leaves, it) =
             if one { ("is", "has", "does", "leaves", "it") } else { ("are", "have", "do", "leave", "them") };
         match self {

@@ -196,6 +196,8 @@ pub fn complete(status: HatBindingStatus, number: i64, record: &HatSwapSpec) -> 
         transitions: number,
         node_name: outcome.node_name,
         devices: outcome.devices,
+        resources: outcome.resources,
+        reservation: status.reservation.filter(|_| record.event == SwapEvent::QuorumGrant),
         bound_at: outcome.bound_at,
         warmup_ends_at: outcome.warmup_ends_at,
         expires_at: outcome.expires_at,
@@ -221,6 +223,12 @@ pub(crate) fn starts_a_cooldown(record: &HatSwapSpec) -> bool {
     record.event == SwapEvent::SwapOff && !cause(record).is_some_and(Cause::is_no_fault_of_the_wearer)
 }
 
+/// Whether a record gives a request its first place on a node.
+pub(crate) fn is_an_admission(record: &HatSwapSpec) -> bool {
+    cause(record).is_some_and(Cause::is_a_new_hat)
+        && record.outcome.as_ref().is_some_and(|outcome| outcome.node_name.is_some())
+}
+
 pub(crate) fn ends_a_term(record: &HatSwapSpec) -> bool {
     record.event == SwapEvent::SwapOff && cause(record) == Some(Cause::TermEnded)
 }
@@ -235,6 +243,7 @@ pub(crate) fn outcome_of(status: &HatBindingStatus) -> Outcome {
         phase: status.phase,
         node_name: status.node_name.clone(),
         devices: status.devices.clone(),
+        resources: status.resources,
         bound_at: status.bound_at.clone(),
         warmup_ends_at: status.warmup_ends_at.clone(),
         expires_at: status.expires_at.clone(),

@@ -9,6 +9,8 @@ static NEW: HatBindingStatus = HatBindingStatus {
     transitions: 0,
     node_name: None,
     devices: Vec::new(),
+    resources: None,
+    reservation: None,
     bound_at: None,
     warmup_ends_at: None,
     expires_at: None,

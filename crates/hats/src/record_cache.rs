@@ -6,6 +6,7 @@
 //! | of an existing binding: the last transition, and the grants of its quorum | a lost status |
 //! | of a binding that has not ended: also its holds, and what precedes its first use | one record of each hold; cooldown |
 //! | of each wearer and hat: the last end that starts a cooldown, and the last withdrawn warmup, until a week after that cooldown | cooldown |
+//! | of each wearer and hat: the last admission to a node, for a week | the order of turns |
 //! | of each hat: the last end of a term, and the newest records | succession |
 //!
 //! All others are evicted. They remain in the counts, such as the reputation of a hat, and each list counts them anew.
@@ -14,12 +15,13 @@ use std::collections::{HashMap, HashSet};
 
 use hatrack_api::hat_swap::{HatSwap, HatSwapSpec, SwapEvent};
 
-use crate::lifecycle::{ends_a_term, ends_a_warmup, starts_a_cooldown};
+use crate::lifecycle::{ends_a_term, ends_a_warmup, is_an_admission, starts_a_cooldown};
 use crate::moment::{Moment, seconds_after};
 use crate::objects::name_of;
 use crate::record_index::NEWEST_OF_A_HAT;
 use crate::request::Limits;
 use crate::succession::LOOK_BACK;
+use crate::turns;
 use crate::types::Listed;
 use crate::unused::is_before_use;
 use crate::world::{Id, NameTask, World};
@@ -108,6 +110,7 @@ fn needed(world: &World, last: usize, listed: Listed, now: Moment) -> HashSet<&s
     let mut needed: Vec<&HatSwap> = world.records.last_stored().take(last).collect();
     let mut cooldowns = HashSet::new();
     let mut warmups = HashSet::new();
+    let mut admissions = HashSet::new();
     let mut terms = HashSet::new();
     let mut ranks: HashMap<&str, usize> = HashMap::new();
 
@@ -122,6 +125,7 @@ fn needed(world: &World, last: usize, listed: Listed, now: Moment) -> HashSet<&s
             *rank <= if has_places { LOOK_BACK } else { NEWEST_OF_A_HAT },
             starts_a_cooldown(record) && may_cool_down(world, record, now) && cooldowns.insert(wearer),
             ends_a_warmup(record) && may_cool_down(world, record, now) && warmups.insert(wearer),
+            is_an_admission(record) && turns::is_remembered(world, swap, now.wall) && admissions.insert(wearer),
             ends_a_term(record) && terms.insert(&record.hat),
             is_needed_by_its_binding(world, swap, listed),
         ];
@@ -140,7 +144,7 @@ fn may_cool_down(world: &World, record: &HatSwapSpec, now: Moment) -> bool {
     const MARGIN: i64 = 7 * 86_400;
 
     world.hat(&record.hat).zip(world.policy()).is_none_or(|(hat, policy)| {
-        let cooldown = Limits::of(Some(hat), Some(&policy.spec)).cooldown;
+        let cooldown = Limits::under(Some(hat), Some(policy)).cooldown;
         seconds_after(record.occurred_at.0, cooldown.saturating_add(MARGIN)) > now.wall
     })
 }

@@ -165,7 +165,7 @@ impl Retention<'_> {
 
     /// Whether a SwapOff can still hold requests: during the cooldown, and while an older request for the hat waits.
     fn affects_admission(&self, end: &HatSwapSpec) -> bool {
-        let limits = Limits::of(self.world.hat(&end.hat), self.world.policy.as_ref().map(|policy| &policy.spec));
+        let limits = Limits::in_world(self.world, self.world.hat(&end.hat));
         let mut waiting = self.world.live_of_hat.get(end.hat.as_str()).into_iter().flatten();
         let off = end.occurred_at.0;
         seconds_after(off, limits.cooldown) > self.now

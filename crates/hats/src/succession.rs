@@ -1,6 +1,6 @@
 //! Succession: who gets a hat when a term ends.
 //!
-//! * `Queue`: requests are considered by creation time, so the oldest that is eligible takes the place. Its record names the previous wearer.
+//! * `Queue`: the first request that is eligible takes the place, by age or by turns. Its record names the previous wearer.
 //! * `Renew`: as `Queue`, but the holder's term starts again unless a request would be admitted in its place. A request that would be admitted
 //!   anyway does not end the term.
 //! * `None`: requests that were created before a term ended are not admitted after it.

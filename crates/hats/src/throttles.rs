@@ -11,26 +11,33 @@ use jiff::Timestamp;
 use crate::lifecycle::starts_a_cooldown;
 use crate::moment::seconds_after;
 use crate::objects::{created, status_of};
+use crate::placement::device_count;
 pub use crate::request::Limits;
-use crate::request::Request;
-pub use crate::types::{Held, Rule, Rules};
-use crate::{conflicts, new_hats, probation, quorum, succession, supervision, umwelts};
+use crate::request::{Request, allows_sweeps};
+pub use crate::types::{Held, Rule, Rules, SharingRule};
+use crate::world::Id;
+use crate::{conflicts, new_hats, probation, quorum, reservations, succession, supervision, umwelts};
 
 /// Fails with the reason if the rule holds the request.
 type Check = fn(&Request<'_>) -> Result<(), Held>;
 
-const ADMISSION: [(Rule, Check); 10] = [
+const ADMISSION: [(Rule, Check); 12] = [
     (Rule::Identity, identity),
     (Rule::Succession, succession::may_follow),
     (Rule::SupervisorCycle, supervision::no_cycle),
     (Rule::Verdict, probation::none_applies),
     (Rule::Conflict, conflicts::none_worn),
     (Rule::MaxBindings, max_bindings),
+    (Rule::MaxBindings, max_devices),
     (Rule::Quorum, quorum::met),
     (Rule::Cooldown, cooldown),
     (Rule::NewHats, new_hats::within_the_limit),
     (Rule::MaxWearers, max_wearers),
+    (Rule::Unschedulable, reservations::all_stay_eligible),
 ];
+
+/// Number of a wearer's older bindings at which counting them stops, unless the limit is higher.
+const MAX_COUNTED: usize = 100;
 
 /// Checks the enforced rules, and fails with the first that holds the request.
 pub(crate) fn admit(rules: Rules, request: &Request<'_>) -> Result<(), Held> {
@@ -87,22 +94,40 @@ fn identity(request: &Request<'_>) -> Result<(), Held> {
 
 /// Counts the wearer's worn bindings and its older requests, so that of several new requests the first are admitted.
 fn max_bindings(request: &Request<'_>) -> Result<(), Held> {
-    let throttles = request.policy.throttles.as_ref();
-    let most = throttles.and_then(|throttles| throttles.max_bindings_per_wearer);
-    let most = most.unwrap_or(default::MAX_BINDINGS_PER_WEARER);
-    let order = (created(&request.binding.metadata), request.id);
-    let others = request.world.live_of(request.wearer()).filter(|id| *id != request.id).filter(|id| {
-        let Some(other) = request.world.bound(id) else { return false };
-        status_of(other).phase.is_worn() || (created(&other.metadata), *id) < order
-    });
-    let count = i64::try_from(others.count()).unwrap_or(i64::MAX);
-    if count < most {
+    let (world, wearer) = (request.world, request.wearer());
+    let explicit = request.policy.throttles.as_ref().and_then(|throttles| throttles.max_bindings_per_wearer);
+    let most = usize::try_from(explicit.unwrap_or(default::MAX_BINDINGS_PER_WEARER)).unwrap_or(0);
+    let counts = |hat: &str| explicit.is_some() || !world.hat(hat).is_some_and(|hat| allows_sweeps(world, hat));
+    if world.live_of_wearer.count(wearer) <= most || !counts(&request.binding.spec.hat) {
         return Ok(());
     }
-    let message = format!(
-        "{} has {count} other live bindings, and HatPolicy default allows {most} (maxBindingsPerWearer)",
-        request.wearer()
-    );
+
+    let order = (created(&request.binding.metadata), request.id.clone());
+    let waits = |id: &&Id| world.bound(id).is_some_and(|it| !status_of(it).phase.is_worn() && counts(&it.spec.hat));
+    let older = world.live_of_wearer.of(wearer).take_while(|key| **key < order).map(|(_, id)| id);
+    let enough = most.max(MAX_COUNTED);
+    let waiting = older.filter(waits).take(enough).count();
+    let worn: usize = world.worn_by(wearer).filter(|(hat, _)| counts(hat)).map(|(_, holding)| holding.bindings).sum();
+    if worn + waiting < most {
+        return Ok(());
+    }
+
+    let count = if waiting == enough { format!("at least {enough}") } else { (worn + waiting).to_string() };
+    let message =
+        format!("{wearer} has {count} other live bindings, and HatPolicy default allows {most} (maxBindingsPerWearer)");
+    Err(Held::new(Rule::MaxBindings, message))
+}
+
+fn max_devices(request: &Request<'_>) -> Result<(), Held> {
+    let Some(most) = request.max_devices() else { return Ok(()) };
+    let (hat, wearer) = (&request.binding.spec.hat, request.wearer());
+    let held = request.world.holding(wearer, hat).devices;
+    let wanted = device_count(&request.hat.spec, &request.binding.spec);
+    if held + wanted <= most {
+        return Ok(());
+    }
+
+    let message = format!("{wearer} would have more than the {most} devices that {hat} allows (maxDevicesPerWearer)");
     Err(Held::new(Rule::MaxBindings, message))
 }
 
@@ -112,11 +137,8 @@ fn cooldown(request: &Request<'_>) -> Result<(), Held> {
         return Err(Held::new(Rule::Cooldown, why));
     }
     let seconds = request.limits().cooldown;
-    let Some(off) = last_off(request) else { return Ok(()) };
+    let Some(off) = last_off(request, seconds) else { return Ok(()) };
     let until = seconds_after(off, seconds);
-    if until <= request.now {
-        return Ok(());
-    }
     let message = format!(
         "{} took {} off at {off}; the cooldown of {seconds} s ends at {until}",
         request.wearer(),
@@ -125,9 +147,11 @@ fn cooldown(request: &Request<'_>) -> Result<(), Held> {
     Err(Held::until(Rule::Cooldown, message, until))
 }
 
-fn last_off(request: &Request<'_>) -> Option<Timestamp> {
+/// The last time within so many seconds at which the wearer took the hat off.
+fn last_off(request: &Request<'_>, seconds: i64) -> Option<Timestamp> {
     let hat = &request.binding.spec.hat;
     let records = request.world.records.of_wearer(request.wearer());
+    let records = records.take_while(|swap| seconds_after(swap.spec.occurred_at.0, seconds) > request.now);
     let mut offs = records.filter(|swap| swap.spec.hat == *hat && starts_a_cooldown(&swap.spec));
     offs.next().map(|swap| swap.spec.occurred_at.0)
 }

@@ -118,9 +118,9 @@ pub enum Rule {
     ///
     /// Remedy: take the other hat off with `hatrack release`.
     Conflict,
-    /// The wearer has fewer than `maxBindingsPerWearer` live bindings.
+    /// The wearer has fewer than `maxBindingsPerWearer` live bindings, and stays within the hat's `maxDevicesPerWearer`.
     ///
-    /// Remedy: release another binding of the wearer, or increase the limit in HatPolicy.
+    /// Remedy: release another binding of the wearer, or increase the limit in HatPolicy or in the Hat.
     MaxBindings,
     /// The cooldown since the wearer last took off this hat is over, and the records of the hat can be read.
     ///
@@ -138,9 +138,10 @@ pub enum Rule {
     ///
     /// Remedy: wait until a wearer takes the hat off.
     MaxWearers,
-    /// A node with the required devices is available.
+    /// A node with the required devices, cores and memory is available, and is not reserved for another request.
     ///
-    /// Remedy: add a node that fits, or correct the requirements of the hat. `hatrack why` says what each node lacks.
+    /// Remedy: wait for your turn, add a node that fits, or correct the requirements of the hat. `hatrack why` says what each node lacks, and
+    /// when the request will start.
     Unschedulable,
     /// A binding becomes Active only after its warmup.
     ///
@@ -205,6 +206,34 @@ impl Rule {
     }
 }
 
+/// A rule by which machines are shared. It has no name in records: a request that it holds is [`Rule::Unschedulable`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum SharingRule {
+    /// Hats that only give devices are outside the default limits.
+    Sweeps,
+    /// Wearers take turns.
+    Turns,
+    /// A request that others would pass gets a reservation.
+    Reservations,
+    /// Others use a reserved node only if they end in time or leave enough.
+    Backfill,
+    /// The runs on a node fit into its cores and memory.
+    Resources,
+    /// Nothing renews on a cordoned node.
+    Cordon,
+    /// A run goes to a node that can start its pod.
+    Pods,
+    /// A run goes to a node that can mount its volume.
+    Volumes,
+}
+
+impl SharingRule {
+    const fn bit(self) -> u32 {
+        1 << (Rule::ALL.len() + self as usize)
+    }
+}
+
 /// The set of rules that a decision enforces: all by default. The simulation disables single rules to prove that their invariants detect it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rules(u32);
@@ -228,6 +257,16 @@ impl Rules {
     #[must_use]
     pub const fn without_umwelts(self) -> Self {
         Self(self.0 & !Self::UMWELTS)
+    }
+
+    /// These rules, without one of those by which machines are shared.
+    #[must_use]
+    pub const fn without_sharing(self, rule: SharingRule) -> Self {
+        Self(self.0 & !rule.bit())
+    }
+
+    pub(crate) const fn shares_by(self, rule: SharingRule) -> bool {
+        self.0 & rule.bit() != 0
     }
 
     pub(crate) const fn has_umwelts(self) -> bool {

@@ -17,10 +17,12 @@ mod hat_wearers;
 pub(crate) mod id;
 mod indexes;
 mod invalidation;
+mod live_bindings;
 pub(crate) mod node;
 mod node_index;
 mod observe;
 mod records;
+pub(crate) mod room;
 mod small_multimap;
 mod stop_reports;
 mod unreadable;
@@ -29,16 +31,18 @@ mod work_queue;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hatrack_api::hat_binding::{HatBinding, HatBindingStatus};
-use hatrack_api::hat_policy::WearerVerdict;
+use hatrack_api::hat::VolumeStatus;
+use hatrack_api::hat_binding::{HatBinding, HatBindingStatus, Reservation};
+use hatrack_api::hat_policy::{Sharing, WearerVerdict};
 use hatrack_api::{Hat, HatPolicy, HatSwap};
 use imbl::{OrdMap, OrdSet, Vector};
 use jiff::Timestamp;
 
 pub use self::attribution::Stay;
 use self::ceilings::Ceilings;
-pub(crate) use self::hat_wearers::HatWearers;
+pub(crate) use self::hat_wearers::{HatWearers, Holding};
 pub(crate) use self::id::{Id, Name};
+use self::live_bindings::LiveBindings;
 pub use self::node::{GPU_ALLOCATOR_LABEL, LeaseView, NodeView};
 use self::node_index::NodeIndex;
 pub(crate) use self::records::RecordName;
@@ -52,7 +56,7 @@ use crate::objects::{status_of, uid_of};
 use crate::periods::Periods;
 use crate::placement::fit::HatRequirements;
 use crate::requirements::Evaluator;
-use crate::types::{Grant, Scope};
+use crate::types::{Grant, Rules, Scope};
 
 /// Old name of [`LeaseView`].
 #[deprecated(note = "use `LeaseView`")]
@@ -78,12 +82,16 @@ pub struct World {
     requirements: OrdMap<Name, Arc<HatRequirements>>,
     /// Bindings that have not ended, in the order in which they are considered.
     live: OrdSet<QueueKey>,
+    /// Those of them that are Pending.
+    pub(crate) waiting: OrdSet<QueueKey>,
     /// Those of them that no node could take when they were last considered.
-    unschedulable: OrdSet<QueueKey>,
+    pub(crate) unschedulable: OrdSet<QueueKey>,
+    /// Those of them that have a reservation.
+    reserved: OrdSet<Id>,
     /// Bindings that have not ended, by hat.
     pub(crate) live_of_hat: OrdMap<Name, OrdSet<Id>>,
     /// Bindings that have not ended, by wearer.
-    live_of_wearer: SmallMultimap<Id>,
+    pub(crate) live_of_wearer: LiveBindings,
     /// Bindings with verdicts, by wearer.
     judged: SmallMultimap<Id>,
     /// The wearers of each hat that is worn.
@@ -101,7 +109,13 @@ pub struct World {
     unreadable: OrdMap<ObjectKey, Arc<str>>,
     /// Whether the operator's fence is of a version that allows no grants to people.
     pub(crate) is_fence_outdated: bool,
+    /// Where the claims of hats can be mounted, as far as that was observed.
+    volumes: OrdMap<Name, Arc<VolumeStatus>>,
+    /// Whether a node without the condition `StartsPods` is about to get it.
+    pub(crate) awaits_pod_conditions: bool,
     pub(crate) periods: Periods,
+    /// All, except in a decision for which the simulation has disabled one.
+    pub(crate) rules: Rules,
     /// Deleted bindings, as a set and in order.
     gone: (OrdSet<Id>, Vector<Id>),
 }
@@ -110,6 +124,12 @@ impl World {
     /// An empty world with these timeouts.
     pub fn new(periods: Periods) -> Self {
         Self { periods, ..Self::default() }
+    }
+
+    /// This world for a program that writes the condition `StartsPods`. A node gets no run until it has that condition.
+    #[must_use]
+    pub fn with_pod_conditions(self) -> Self {
+        Self { awaits_pod_conditions: true, ..self }
     }
 
     /// Takes over the outlook of a plan, after each of its actions was carried out or passed to [`leave_open`](Self::leave_open). The work that the
@@ -145,6 +165,8 @@ impl World {
             heard: self.heard.clone(),
             set_aside: self.set_aside.clone(),
             unreadable: self.unreadable.clone(),
+            volumes: self.volumes.clone(),
+            awaits_pod_conditions: self.awaits_pod_conditions,
             gone: self.gone.clone(),
             is_fence_outdated: self.is_fence_outdated,
             ..world
@@ -153,6 +175,29 @@ impl World {
 
     pub(crate) fn is_set_aside(&self, id: &Id) -> bool {
         self.set_aside.contains(id)
+    }
+
+    /// Whether wearers take turns.
+    pub fn is_fair(&self) -> bool {
+        self.policy().is_some_and(|policy| policy.sharing() == Sharing::Fair)
+    }
+
+    /// The reservations that hold others back. That of a binding which is set aside cannot be used or withdrawn, so it does not.
+    pub(crate) fn reservations(&self) -> impl Iterator<Item = (&Id, &HatBinding, &Reservation)> {
+        let usable = self.reserved.iter().filter(|id| !self.is_set_aside(id));
+
+        usable.filter_map(|id| {
+            let binding = self.bound(id)?;
+            Some((id, binding, status_of(binding).reservation.as_ref()?))
+        })
+    }
+
+    /// Where the volume of a hat can be mounted: by the last observation, else by the status of the hat.
+    pub(crate) fn volume_of<'a>(&'a self, hat: &'a Hat) -> Option<&'a VolumeStatus> {
+        let claim = hat.spec.run.as_ref()?.volume.as_deref()?;
+        let written = || hat.status.as_ref()?.volume.as_ref().filter(|volume| volume.claim == claim);
+
+        self.volumes.get(claim).map(AsRef::as_ref).or_else(written)
     }
 
     /// The requirements of a hat, if it has any.
@@ -249,14 +294,19 @@ impl World {
         self.work.next_added(&self.unschedulable)
     }
 
-    /// The bindings of a wearer that are worn.
-    pub(crate) fn worn_of_wearer(&self, wearer: &str) -> impl Iterator<Item = &Id> {
-        self.live_of(wearer).filter(|id| self.status(id).is_some_and(|status| status.phase.is_worn()))
+    /// The hats that a wearer wears, each with what the wearer has by it.
+    pub(crate) fn worn_by<'a>(&'a self, wearer: &'a str) -> impl Iterator<Item = (&'a str, Holding)> {
+        self.wearers.iter().filter_map(move |(hat, wearers)| Some((&**hat, wearers.holding(wearer)?)))
     }
 
-    /// The bindings of a wearer that have not ended.
-    pub(crate) fn live_of(&self, wearer: &str) -> impl Iterator<Item = &Id> {
-        self.live_of_wearer.get(wearer).into_iter().flat_map(|live| live.iter())
+    /// What a wearer has by one hat.
+    pub(crate) fn holding(&self, wearer: &str, hat: &str) -> Holding {
+        self.wearers.get(hat).and_then(|wearers| wearers.holding(wearer)).unwrap_or_default()
+    }
+
+    /// The bindings of a wearer that have not ended, the oldest first.
+    pub(crate) fn live_of(&self, wearer: &str) -> impl Iterator<Item = &Id> + use<'_> {
+        self.live_of_wearer.of(wearer).map(|(_, id)| id)
     }
 
     /// The bindings that have verdicts.

@@ -58,7 +58,25 @@ spec:
                 object.get(policy, ["status", "swapsLast24h"], 0) > 0
               }
 
-              seconds := object.get(hat, ["spec", "throttles", "cooldownSeconds"], object.get(policy, ["spec", "throttles", "cooldownSeconds"], 300))
+              sharing := object.get(policy, ["spec", "sharing"], object.get(policy, ["status", "sharingByDefault"], "Oldest")) if {
+                policy.status
+              } else := object.get(policy, ["spec", "sharing"], "Fair")
+
+              # With fair sharing, a hat that only gives devices is outside the default limits.
+              allows_sweeps(name) if {
+                sharing == "Fair"
+                spec := data.inventory.cluster["society.zeta.io/v1alpha1"].Hat[name].spec
+                count(spec.requirements.devices) > 0
+                count(object.get(spec, ["authority", "rules"], [])) == 0
+                count(object.get(spec, "supervises", [])) == 0
+                object.get(spec, ["throttles", "quorumGated"], false) == false
+              }
+
+              usual := 0 if {
+                allows_sweeps(binding.spec.hat)
+              } else := 300
+
+              seconds := object.get(hat, ["spec", "throttles", "cooldownSeconds"], object.get(policy, ["spec", "throttles", "cooldownSeconds"], usual))
 
               # For these reasons, the wearer did not take the hat off, or never wore it.
               excused := {"NodeLost", "DeviceLost", "HatGone", "Withdrawn"}

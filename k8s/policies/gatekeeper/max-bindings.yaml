@@ -40,11 +40,30 @@ spec:
 
               policy := data.inventory.cluster["society.zeta.io/v1alpha1"].HatPolicy["default"]
 
+              sharing := object.get(policy, ["spec", "sharing"], object.get(policy, ["status", "sharingByDefault"], "Oldest")) if {
+                policy.status
+              } else := object.get(policy, ["spec", "sharing"], "Fair")
+
+              # With fair sharing, a hat that only gives devices is outside the default limits.
+              allows_sweeps(name) if {
+                sharing == "Fair"
+                spec := data.inventory.cluster["society.zeta.io/v1alpha1"].Hat[name].spec
+                count(spec.requirements.devices) > 0
+                count(object.get(spec, ["authority", "rules"], [])) == 0
+                count(object.get(spec, "supervises", [])) == 0
+                object.get(spec, ["throttles", "quorumGated"], false) == false
+              }
+
+              counts(_) if is_number(policy.spec.throttles.maxBindingsPerWearer)
+
+              counts(one) if not allows_sweeps(one.spec.hat)
+
               others := [other |
                 some namespace, name
                 other := data.inventory.namespace[namespace]["society.zeta.io/v1alpha1"].HatBinding[name]
                 [namespace, name] != [binding.metadata.namespace, binding.metadata.name]
                 other.spec.wearer.spiffeID == wearer
+                counts(other)
               ]
 
               most := object.get(policy, ["spec", "throttles", "maxBindingsPerWearer"], 3)
@@ -67,6 +86,7 @@ spec:
 
               violation contains {"msg": msg} if {
                 judged
+                counts(binding)
                 before := [other | some other in others; precedes(other)]
                 count(before) >= most
                 msg := sprintf("%s has %d other live bindings, %d are allowed", [wearer, count(before), most])

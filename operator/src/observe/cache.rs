@@ -139,7 +139,7 @@ struct Inner {
 impl Cache {
     /// An empty cache.
     pub fn new(periods: Periods) -> Self {
-        let state = watch::Sender::new(ClusterState::of(World::new(periods)));
+        let state = watch::Sender::new(ClusterState::of(World::new(periods).with_pod_conditions()));
         let count = || watch::Sender::new(0);
         let flaws = Flaws::default();
         Self(Arc::new(Inner { state, records: count(), restores: count(), relists: count(), flaws, periods }))
@@ -194,7 +194,11 @@ impl Cache {
         tracing::warn!("the API server was restored from a backup: listing everything again");
         self.0.state.send_modify(|state| {
             let (revision, generation) = (state.revision + 1, state.generation + 1);
-            *state = ClusterState { revision, generation, ..ClusterState::of(World::new(self.0.periods)) };
+            *state = ClusterState {
+                revision,
+                generation,
+                ..ClusterState::of(World::new(self.0.periods).with_pod_conditions())
+            };
         });
         self.0.records.send_replace(0);
         self.0.restores.send_modify(|count| *count += 1);

@@ -255,10 +255,15 @@ impl Bench {
 
     /// The bindings, with the permissions of a service account that may co-sign for this hat.
     pub async fn cosigner(&self, cluster: &Cluster, account: &str, hat: &str) -> Api<HatBinding> {
-        let name = unique("cosigner");
+        self.as_account(cluster, account, hat, "cosign").await
+    }
+
+    /// The same for any verb of the hat.
+    pub async fn as_account(&self, cluster: &Cluster, account: &str, hat: &str, verb: &str) -> Api<HatBinding> {
+        let name = unique(verb);
         let user = format!("system:serviceaccount:{}:{account}", self.namespace);
-        let rules = json!([{"apiGroups": ["society.zeta.io"], "resources": ["hatbindings"], "verbs": ["patch"]},
-            {"apiGroups": ["society.zeta.io"], "resources": ["hats"], "resourceNames": [hat], "verbs": ["cosign"]}]);
+        let rules = json!([{"apiGroups": ["society.zeta.io"], "resources": ["hatbindings"], "verbs": ["create", "patch"]},
+            {"apiGroups": ["society.zeta.io"], "resources": ["hats"], "resourceNames": [hat], "verbs": [verb]}]);
         let role: ClusterRole = serde_json::from_value(json!({"metadata": {"name": name}, "rules": rules})).unwrap();
         let binding: ClusterRoleBinding = serde_json::from_value(json!({"metadata": {"name": name},
             "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": name},
@@ -266,7 +271,7 @@ impl Bench {
         .unwrap();
         Api::all(self.admin.clone()).create(&PostParams::default(), &role).await.unwrap();
         Api::all(self.admin.clone()).create(&PostParams::default(), &binding).await.unwrap();
-        let attributes = json!({"group": "society.zeta.io", "resource": "hats", "name": hat, "verb": "cosign"});
+        let attributes = json!({"group": "society.zeta.io", "resource": "hats", "name": hat, "verb": verb});
         self.allowed(&user, &attributes, true).await;
         let identity = cluster.plane.client_certificate(&user, &[], Duration::from_hours(1)).unwrap();
         Api::namespaced(cluster.plane.client_for(&identity).await.unwrap(), &self.namespace)

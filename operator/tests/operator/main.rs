@@ -29,6 +29,7 @@ mod readiness;
 mod refusal;
 mod released;
 mod rights;
+mod sharing;
 mod takeover;
 mod unlisted;
 mod unreadable;

@@ -81,14 +81,20 @@ pub(crate) fn world(machines: usize) -> Result<(World, Moment)> {
         world.observe_hat(hat(name, &requirements)?);
     }
     for number in 0..machines {
-        let mut node = ClusterNode::new(&machine(number), serde_json::from_value(json!({"class": "gpu-worker"}))?);
-        node.status = serde_json::from_value(status(number))?;
-        world.observe_node(node, now.steady);
-        let lease =
-            json!({"metadata": {"name": machine(number)}, "spec": {"renewTime": "2026-01-01T00:00:00.000000Z"}});
-        world.observe_lease(&serde_json::from_value::<Lease>(lease)?, now.steady);
+        add_machine(&mut world, now, number)?;
     }
     Ok((world, now))
+}
+
+/// Registers the machine of this number, with its Lease.
+pub(crate) fn add_machine(world: &mut World, now: Moment, number: usize) -> Result<()> {
+    let mut node = ClusterNode::new(&machine(number), serde_json::from_value(json!({"class": "gpu-worker"}))?);
+    node.status = serde_json::from_value(status(number))?;
+    world.observe_node(node, now.steady);
+
+    let lease = json!({"metadata": {"name": machine(number)}, "spec": {"renewTime": "2026-01-01T00:00:00.000000Z"}});
+    world.observe_lease(&serde_json::from_value::<Lease>(lease)?, now.steady);
+    Ok(())
 }
 
 /// Lets so many wearers ask, for each hat in turn. UIDs and wearers are counted from `first`.

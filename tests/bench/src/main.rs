@@ -28,11 +28,13 @@ mod replay;
 mod runs;
 mod sample;
 mod scheduler;
+mod sharing;
 mod signals;
 mod slurm;
 mod society;
 mod table;
 mod top;
+mod trace;
 mod tunnel;
 mod update;
 mod workload;
@@ -67,6 +69,8 @@ struct Arguments {
 enum Topic {
     /// Decisions in memory
     Placement,
+    /// What fair sharing costs, and waiting times in the job trace that HATRACK_TRACE names
+    Sharing,
     /// `hatrack schedule` on a folder with 100 and with 1,000 nodes and requests
     Folder,
     /// One scan of a machine with 8 GPUs and 20 phones
@@ -170,6 +174,7 @@ async fn run(topic: Topic) -> Result<()> {
 async fn measure(table: &mut Table, topic: Topic) -> Result<()> {
     match topic {
         Topic::Placement => placement::measure(table),
+        Topic::Sharing => sharing::measure(table),
         Topic::Folder => folder::measure(table),
         Topic::Discovery => discovery::measure(table),
         Topic::Binary => footprint::measure_binary(table, &process::program("HATRACK_AGENT")?),

@@ -60,7 +60,7 @@ fn measure_fleet(
 }
 
 /// Does what was decided.
-fn carry_out(world: &mut World, now: Moment, plan: Plan) {
+pub(crate) fn carry_out(world: &mut World, now: Moment, plan: Plan) {
     for action in &plan.actions {
         world.apply(action, now.steady);
     }
@@ -76,7 +76,7 @@ fn nothing_new(world: &World, now: Moment) -> Result<Duration> {
 }
 
 /// Placements per second of one decision over all requests.
-fn timed(world: &World, now: Moment, requests: usize) -> Result<(f64, Plan)> {
+pub(crate) fn timed(world: &World, now: Moment, requests: usize) -> Result<(f64, Plan)> {
     let start = Instant::now();
     let plan = decide(world, now);
     let time = start.elapsed();

@@ -12,8 +12,8 @@ use jiff::tz::TimeZone;
 use kube::ResourceExt;
 use serde_json::Value;
 
-use super::tools::{History, Propose, Signal};
-use crate::args::{HistoryFilter, IdentityOptions, object_key, object_name, past_time, signal_type};
+use super::tools::{History, Propose, Signal, Wear};
+use crate::args::{HistoryFilter, IdentityOptions, duration, object_key, object_name, past_time, signal_type};
 use crate::clock;
 use crate::cluster::Cluster;
 use crate::cluster::kind::{Kind, Namespaced};
@@ -105,20 +105,24 @@ pub async fn history(cluster: &Cluster, asked: History) -> anyhow::Result<String
     Ok(format!("live; now is {}\n{}\n{}", now.strftime("%F %T %:z"), notes.join("\n"), strip_str(&table)))
 }
 
-pub async fn wear(cluster: &Cluster, options: &IdentityOptions, hat: &str) -> anyhow::Result<String> {
-    checked("hat", hat, object_name)?;
+pub async fn wear(cluster: &Cluster, options: &IdentityOptions, asked: Wear) -> anyhow::Result<String> {
+    let name = checked("hat", &asked.hat, object_name)?;
+    let term = asked.term.map(|term| checked("for", &term, duration)).transpose()?;
     let me = identity::of(cluster, options).await?;
-    cluster.get::<Hat>(hat).await?.ok_or_else(|| cluster.not_found::<Hat>(hat))?;
+    let hat = cluster.get::<Hat>(&name).await?.ok_or_else(|| cluster.not_found::<Hat>(&name))?;
     let namespace = cluster.namespace().to_owned();
     let request = HatRequest {
         namespace,
-        hat: hat.to_owned(),
+        hat: name,
+        term: term.map(|term| wear::request::granted_term(&hat, term)).transpose()?,
         spiffe_id: me.spiffe_id,
         account: me.account,
         ..HatRequest::default()
     };
     let (binding, _) = wear::ask(cluster, &request).await?;
-    Ok(format!("{} is {}{}", binding.key(), bindings::phase(&binding), reason(&binding)))
+    let start = wear::start::expected(cluster, &binding).await.map(|start| wear::start::sentence(&binding, &start));
+    let start = start.map(|sentence| format!("\n{}", quote(&sentence, MAX_QUOTED))).unwrap_or_default();
+    Ok(format!("{} is {}{}{start}", binding.key(), bindings::phase(&binding), reason(&binding)))
 }
 
 /// The column WHY as the end of a sentence.

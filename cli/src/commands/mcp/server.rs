@@ -145,7 +145,7 @@ impl Server {
                 answers::whoami(cluster, &self.identity).await
             }
             "history" => answers::history(cluster, parsed(arguments)?).await,
-            "wear" => answers::wear(cluster, &self.identity, &parsed::<Wear>(arguments)?.hat).await,
+            "wear" => answers::wear(cluster, &self.identity, parsed::<Wear>(arguments)?).await,
             "release" => answers::release(cluster, &parsed::<OneBinding>(arguments)?.binding).await,
             "signal" => answers::signal(cluster, &self.identity, parsed(arguments)?).await,
             "propose" => answers::propose(cluster, parsed(arguments)?).await,

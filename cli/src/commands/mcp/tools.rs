@@ -36,6 +36,8 @@ pub struct History {
 #[serde(deny_unknown_fields)]
 pub struct Wear {
     pub hat: String,
+    #[serde(rename = "for")]
+    pub term: Option<String>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -86,7 +88,7 @@ pub fn all(can_write: bool) -> Vec<Tool> {
         ),
         tool(
             "why",
-            "Explains why a request for a hat waits, or why a worn hat does not work, and what would change that.",
+            "Explains why a request for a hat waits and when it starts, or why a worn hat does not work, and what would change that.",
             &binding(),
             &["binding"],
             reads.clone(),
@@ -119,7 +121,7 @@ pub fn all(can_write: bool) -> Vec<Tool> {
             tool(
                 "wear",
                 "Asks for a hat. If you have already asked for it, nothing changes.",
-                &json!({"hat": text("Name of the hat")}),
+                &json!({"hat": text("Name of the hat"), "for": text("A shorter term than that of the hat, such as 30m. Short work can start earlier")}),
                 &["hat"],
                 writes(false),
             ),

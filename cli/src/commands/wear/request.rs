@@ -1,8 +1,11 @@
 //! The request that the options of a command describe.
 
+use std::time::Duration;
+
 use hatrack_api::hat_binding::DeviceCount;
 use hatrack_api::{Hat, HatBindingSpec};
 use hatrack_hats::placement::needs;
+use jiff::SignedDuration;
 use kube::ResourceExt;
 
 use crate::args::{IdentityOptions, RequestOptions};
@@ -27,6 +30,7 @@ pub async fn of(
         spiffe_id: me.spiffe_id,
         account: me.account,
         devices: granted_counts(&hat, options.devices.clone())?,
+        term: options.term.map(|term| granted_term(&hat, term)).transpose()?,
         ..HatRequest::default()
     };
     Ok((hat, request))
@@ -50,14 +54,28 @@ fn granted_counts(hat: &Hat, mut counts: Vec<DeviceCount>) -> Result<Vec<DeviceC
     Err(CommandError::refused(reason, hint))
 }
 
+/// The seconds of a term. Refuses one that is longer than that of the hat.
+pub fn granted_term(hat: &Hat, term: Duration) -> Result<i64, CommandError> {
+    let seconds = term.as_secs().max(1).try_into().unwrap_or(i64::MAX);
+    let Some(most) = hat.spec.term_seconds.filter(|most| (1..seconds).contains(most)) else { return Ok(seconds) };
+
+    let most = format!("{:#}", SignedDuration::from_secs(most)).replace(' ', "");
+    let message = format!("the term of the hat {} is at most {most}", hat.name_any());
+    Err(CommandError::refused(message, format!("ask for at most {most}, or for the whole term")))
+}
+
 /// Refuses a request of which the cluster would drop a part.
 pub async fn must_be_stored(cluster: &Cluster, request: &HatRequest) -> anyhow::Result<()> {
     let Cluster::Kubernetes(kubernetes) = cluster else { return Ok(()) };
-    if request.node.is_none() && request.devices.is_empty() {
+    if request.node.is_none() && request.devices.is_empty() && request.term.is_none() {
         return Ok(());
     }
     let stored = kubernetes.dry_run(request).await?.spec;
-    let dropped = [("--devices", stored.devices != request.devices), ("--node", stored.node_name != request.node)];
+    let dropped = [
+        ("--devices", stored.devices != request.devices),
+        ("--node", stored.node_name != request.node),
+        ("--for", stored.term_seconds != request.term),
+    ];
     let Some((option, _)) = dropped.into_iter().find(|(_, is_dropped)| *is_dropped) else { return Ok(()) };
     let hint = format!("ask an administrator to run `{}` and to upgrade the operator", apply_manifests("crds"));
     Err(CommandError::refused(format!("the resource types of the cluster are too old for `{option}`"), hint).into())

@@ -48,7 +48,7 @@ pub async fn run(
     let is_local = hat.spec.requirements.is_some() && !has_tunnel;
     request.grace = heartbeat::grace(cluster, &request.namespace, options.grace, is_local).await?;
     // Without `--node`, an older cluster may choose the node, as it did for older programs.
-    if options.node.is_some() || !request.devices.is_empty() {
+    if options.node.is_some() || !request.devices.is_empty() || request.term.is_some() {
         request::must_be_stored(cluster, &request).await?;
     }
     let mut signals = Signals::open()?;

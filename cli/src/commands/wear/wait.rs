@@ -2,20 +2,23 @@
 
 use std::time::Duration;
 
+use futures::FutureExt;
+use futures::future::{Fuse, FusedFuture, LocalBoxFuture};
 use hatrack_api::HatBinding;
-use hatrack_api::hat_binding::Phase;
+use hatrack_api::hat_binding::{Phase, Reservation, condition};
 use hatrack_api::health::{self, Reason};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
-use super::node;
 use super::process::Signals;
+use super::{node, start};
 use crate::clock;
 use crate::cluster::Cluster;
 use crate::cluster::kind::Kind;
 use crate::cluster::watch::{Change, Watch};
 use crate::errors;
+use crate::forecast::start::Start;
 use crate::output::{Printer, style};
 use crate::view::{age, bindings};
 
@@ -26,6 +29,11 @@ const RENEWAL_TIMEOUT: Duration = Duration::from_secs(5);
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 
 const RETRY: Duration = Duration::from_secs(5);
+
+/// Time between two forecasts. Each reads the whole cluster.
+const FORECAST_PERIOD: Duration = Duration::from_mins(5);
+
+type Forecast<'a> = Fuse<LocalBoxFuture<'a, Option<Start>>>;
 
 pub enum WaitResult {
     /// The hat is worn with full authority.
@@ -81,9 +89,24 @@ impl<'a> BindingWatch<'a> {
         let end = timeout.and_then(|timeout| clock::now().checked_add(timeout).ok());
         let timeout = clock::sleep_until(end.unwrap_or(Timestamp::MAX));
         tokio::pin!(timeout);
+        let mut forecast: Forecast<'_> = Fuse::terminated();
+        let mut reservation: Option<Reservation> = None;
+        let mut told: Option<String> = None;
         loop {
             let next = tokio::select! {
                 next = self.next() => next?,
+                start = &mut forecast => {
+                    let sentence = start.as_ref().map(|start| start::sentence(&self.known, start)).unwrap_or_default();
+                    // Nobody plugs in a larger machine while a run waits. What is missing later may come back.
+                    if told.is_none() && self.known.spec.run.is_some() && matches!(start, Some(Start::Never(_))) {
+                        return Ok(WaitResult::NotGranted(sentence));
+                    }
+                    if told.replace(sentence.clone()).as_ref() != Some(&sentence) && !sentence.is_empty() {
+                        self.print(&sentence);
+                    }
+                    forecast = self.forecast_after(FORECAST_PERIOD);
+                    continue;
+                }
                 () = &mut timeout => {
                     let why = bindings::why(&self.known, clock::now());
                     return Ok(WaitResult::NotGranted(format!("timed out waiting for {}: {why}", self.known.spec.hat)));
@@ -106,7 +129,27 @@ impl<'a> BindingWatch<'a> {
                 }
                 _ => self.print_progress(&binding),
             }
+
+            let is_held = bindings::find(&binding, condition::ADMITTED).is_some_and(|found| found.status == "False");
+            let promised = binding.status.and_then(|status| status.reservation);
+            if !is_held {
+                forecast = Fuse::terminated();
+            } else if forecast.is_terminated() || promised != reservation {
+                forecast = self.forecast_after(Duration::ZERO);
+            }
+            reservation = promised;
         }
+    }
+
+    fn forecast_after(&self, pause: Duration) -> Forecast<'a> {
+        let (cluster, binding) = (self.cluster, self.known.clone());
+
+        async move {
+            sleep(pause).await;
+            start::expected(cluster, &binding).await
+        }
+        .boxed_local()
+        .fuse()
     }
 
     /// Waits until the hat ends, either in the cluster or by the local clock, and returns the reason.
@@ -141,7 +184,7 @@ impl<'a> BindingWatch<'a> {
                 // The hat stays worn until its end, even if the cluster is unreachable.
                 Err(error) => {
                     errors::report(&error, self.printer);
-                    tokio::time::sleep(RETRY).await;
+                    sleep(RETRY).await;
                 }
             }
         }

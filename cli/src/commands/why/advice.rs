@@ -2,21 +2,26 @@
 
 use std::path::Path;
 
-use hatrack_api::cluster_node::{Attribute, Device, DeviceClass, attribute, capacity};
+use hatrack_api::cluster_node::{Attribute, Device, DeviceClass, attribute, capacity, condition};
 use hatrack_api::hat_policy::NAME;
 use hatrack_api::health::Reason;
 use hatrack_api::{Hat, HatBinding, HatPolicy};
-use hatrack_hats::explain::Misfit;
-use hatrack_hats::placement::{NodeFit, needs};
+use hatrack_hats::explain::{Lack, Misfit};
+use hatrack_hats::placement::{NodeFit, needs, never};
 use hatrack_hats::requirements::{HAS_TUNNEL, TAKES_RUNS};
 use hatrack_hats::throttles::{Held, Rule};
 use hatrack_hats::world::NodeView;
-use hatrack_hats::{World, health, umwelts};
+use hatrack_hats::{Moment, World, health, umwelts};
+use jiff::tz::TimeZone;
 use kube::ResourceExt;
 
 use crate::cluster::folder::Folder;
+use crate::forecast::start::clock;
 use crate::hints::{cluster_option, create_first_hats};
-use crate::view::bindings;
+use crate::view::{bindings, wearer};
+
+/// Most bindings that a sentence names.
+const MAX_NAMED: usize = 10;
 
 pub struct Advisor<'a> {
     pub world: &'a World,
@@ -25,6 +30,7 @@ pub struct Advisor<'a> {
     pub uid: &'a str,
     /// How each node meets the requirements.
     pub nodes: &'a [NodeFit],
+    pub now: Moment,
 }
 
 impl Advisor<'_> {
@@ -55,6 +61,14 @@ impl Advisor<'_> {
         let (hat, name, option) = (&binding.spec.hat, self.name(), cluster_option(*folder));
         let same_wearer = |other: &HatBinding| other.spec.wearer.spiffe_id == binding.spec.wearer.spiffe_id;
         match held.rule {
+            _ if held.message.contains(" has a reservation, and ") => {
+                "wait until the request with the reservation has started, or release it".to_owned()
+            }
+            Rule::MaxBindings if held.message.contains("maxDevicesPerWearer") => {
+                format!(
+                    "wait until another binding of the wearer for {hat} ends, or increase spec.throttles.maxDevicesPerWearer of the hat"
+                )
+            }
             Rule::Policy => create_first_hats(*folder),
             Rule::HatExists => format!("create the hat {hat}; run `hatrack hats{option}` to list the existing hats"),
             Rule::Identity if umwelts::held(self.world, binding).as_ref() == Some(held) => {
@@ -109,6 +123,8 @@ impl Advisor<'_> {
             format!(
                 "the GPUs of {node} report their memory only through NVML: install `libnvidia-ml.so.1` of NVIDIA's driver there, and check that `nvml.mode` is not `off` in agent.toml"
             )
+        } else if let Some(advice) = self.turn().filter(|_| failing.is_none()).or_else(|| self.lack()) {
+            advice
         } else if self.lacks_tunnel() {
             "give a machine with phones a tunnel: `hatrack.tunnel.enable` on NixOS, else `[tunnel]` in agent.toml"
                 .to_owned()
@@ -131,6 +147,68 @@ impl Advisor<'_> {
             format!(
                 "add a node that fits; run `hatrack hats {hat}{option}` to see the requirements, and `hatrack nodes -o wide{option}` to see the nodes"
             )
+        }
+    }
+
+    /// The nodes that have a lack.
+    fn lacking(&self, lack: Lack) -> impl Iterator<Item = &str> {
+        let has_it = move |(_, fit): &&NodeFit| fit.as_ref().err().and_then(Lack::of) == Some(lack);
+
+        self.nodes.iter().filter(has_it).map(|(name, _)| name.as_str())
+    }
+
+    /// The advice for a request that only waits for others.
+    fn turn(&self) -> Option<String> {
+        let is_taken = |(_, fit): &NodeFit| {
+            fit.as_ref().is_err_and(|misfit| match Lack::of(misfit) {
+                Some(lack) => [Lack::FreeCores, Lack::FreeMemory, Lack::FreeVolume, Lack::Reservation].contains(&lack),
+                None => matches!(misfit, Misfit::InUse(_) | Misfit::TooFew { in_use: true, .. }),
+            })
+        };
+        if !self.nodes.iter().any(is_taken) || never(self.world, self.uid, self.now).is_some() {
+            return None;
+        }
+
+        let order = if self.world.is_fair() {
+            "wearers that hold fewer devices go first"
+        } else {
+            "the oldest request that fits goes first"
+        };
+        Some(self.gap().unwrap_or_else(|| format!("another wearer takes a hat off: {order}")))
+    }
+
+    /// How the request could use the time before a reservation.
+    fn gap(&self) -> Option<String> {
+        let reserved =
+            self.world.bindings().filter_map(|(_, other)| Some((other, other.status.as_ref()?.reservation.as_ref()?)));
+        let in_the_way = reserved.filter(|(_, it)| self.lacking(Lack::Reservation).any(|node| node == it.node_name));
+        let (other, reservation) = in_the_way.max_by_key(|(_, reservation)| reservation.starts_by.0)?;
+
+        // A minute is left for typing the command.
+        let (node, at) = (&reservation.node_name, reservation.starts_by.0);
+        let minutes = Some(at.duration_since(self.now.wall).as_mins() - 1).filter(|minutes| *minutes > 0)?;
+        Some(format!(
+            "{node} is reserved for {} from {}: a request with `--for {minutes}m` or less can start there now",
+            wearer::short(&other.spec.wearer.spiffe_id),
+            clock(at, self.now.wall, &TimeZone::system())
+        ))
+    }
+
+    /// The remedy for what a node with the devices lacks for a run.
+    fn lack(&self) -> Option<String> {
+        let (hat, option) = (&self.binding.spec.hat, cluster_option(self.folder));
+        let first = |lack: Lack| self.lacking(lack).next();
+
+        if let Some(node) = first(Lack::Pods) {
+            let conditions = self.world.node(node)?.node.status.as_ref()?.conditions.as_ref()?;
+            let found = conditions.iter().find(|found| found.type_ == condition::STARTS_PODS)?;
+            Some(format!("{node} takes {}; `kubectl describe node {node}` shows more", found.message))
+        } else if first(Lack::Claim).is_some() {
+            Some(format!("an administrator creates the PersistentVolumeClaim of {hat} in the namespace society-runs"))
+        } else if first(Lack::Cores).or(first(Lack::Memory)).is_some() {
+            Some(format!("ask again with a smaller `--size`; `hatrack hats {hat}{option}` lists the sizes"))
+        } else {
+            first(Lack::Volume).map(|_| format!("the volume of {hat} belongs to other machines: make one of them fit, or give the hat a volume that all can mount"))
         }
     }
 
@@ -181,7 +259,10 @@ impl Advisor<'_> {
     /// Other bindings with their hats.
     fn others(&self, is_wanted: impl Fn(&HatBinding) -> bool) -> Vec<String> {
         let others = self.world.bindings().filter(|(other, binding)| *other != self.uid && is_wanted(binding));
-        others.map(|(_, other)| format!("{} ({})", other.name_any(), other.spec.hat)).collect()
+        let mut names: Vec<_> = others.map(|(_, other)| format!("{} ({})", other.name_any(), other.spec.hat)).collect();
+        let more = names.split_off(names.len().min(MAX_NAMED)).len();
+        names.extend((more > 0).then(|| format!("and {more} more")));
+        names
     }
 
     fn release(&self, is_wanted: impl Fn(&HatBinding) -> bool) -> String {

@@ -8,21 +8,25 @@ use hatrack_service::untrusted::clean;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 
+use super::RenderOptions;
 use super::items::Item;
 use crate::cluster::kind::Kind;
 use crate::output::style;
-use crate::view::cluster_view::Event;
+use crate::view::bindings::Expected;
+use crate::view::cluster_view::{ClusterView, Event};
 use crate::view::table::{Part, Table, wrap};
 use crate::view::{agents, bindings, device, nodes, proposals, runs, signals, wearer};
 
 /// Width of long texts.
 const WIDTH: usize = 74;
 
-/// `option` selects the cluster in the commands: ` --cluster lab`.
-pub fn of(item: &Item<'_>, option: &str, now: Timestamp) -> Vec<Part> {
+pub fn of(item: &Item<'_>, view: &ClusterView, options: &RenderOptions) -> Vec<Part> {
+    let now = options.now;
     let (mut text, commands) = match item {
         Item::Node(node) => node_details(node, now),
-        Item::Binding(binding) => binding_details(binding, now),
+        Item::Binding(binding) => {
+            binding_details(binding, Expected { starts: &view.starts(now), zone: &options.zone }, now)
+        }
         Item::Device(node, device) => device_details(node, device),
         Item::Event(event) => event_details(event),
         Item::Agent(row) => (facts(item, agents::table([row], true, now)), agent_commands(&item.key())),
@@ -39,7 +43,7 @@ pub fn of(item: &Item<'_>, option: &str, now: Timestamp) -> Vec<Part> {
         }
     };
     // `hatrack op` needs no cluster.
-    let option = if let Item::Held(_) = item { "" } else { option };
+    let option = if let Item::Held(_) = item { "" } else { &view.option };
     text.0.push((String::new(), style::PLAIN));
     text.heading("Commands");
     for command in commands {
@@ -86,7 +90,7 @@ fn node_details(node: &ClusterNode, now: Timestamp) -> (Text, Vec<String>) {
     (text, commands)
 }
 
-fn binding_details(binding: &HatBinding, now: Timestamp) -> (Text, Vec<String>) {
+fn binding_details(binding: &HatBinding, expected: Expected<'_>, now: Timestamp) -> (Text, Vec<String>) {
     let (key, mut text, status) = (binding.key(), Text::default(), binding.status.clone().unwrap_or_default());
     text.heading(&key);
     let who = wearer::short(&binding.spec.wearer.spiffe_id);
@@ -101,6 +105,9 @@ fn binding_details(binding: &HatBinding, now: Timestamp) -> (Text, Vec<String>) 
     let end = bindings::term(&status, now);
     text.line(&place.chain(devices).chain(end).collect::<Vec<_>>().join(", "));
     text.styled(&bindings::why(binding, now), style::WARNING);
+    if let Some(start) = expected.start(binding, now) {
+        text.line(&format!("start: {}", start.phrase(now, expected.zone)));
+    }
     for line in binding.spec.run.iter().flat_map(runs::lines) {
         text.line(&format!("run: {line}"));
     }

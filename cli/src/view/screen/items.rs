@@ -145,12 +145,15 @@ pub const fn source(view: &ClusterView, panel: Panel) -> &Source {
     }
 }
 
-pub fn table(panel: Panel, items: &[Item<'_>], wide: bool, options: &RenderOptions) -> Table {
+pub fn table(view: &ClusterView, panel: Panel, items: &[Item<'_>], wide: bool, options: &RenderOptions) -> Table {
     let now = options.now;
     match panel {
         Panel::Nodes if wide => nodes::table(nodes_of(items), wide, now),
         Panel::Nodes => nodes::short_table(nodes_of(items), now),
-        Panel::Hats => bindings::table(bindings_of(items), wide, now),
+        Panel::Hats => {
+            let expected = bindings::Expected { starts: &view.starts(now), zone: &options.zone };
+            bindings::table_with(bindings_of(items), expected, wide, now)
+        }
         Panel::Devices => {
             let devices = items.iter().filter_map(|item| match item {
                 Item::Device(node, device) => Some((*node, *device)),

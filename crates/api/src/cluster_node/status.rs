@@ -12,9 +12,10 @@ use super::device::{Device, Health};
 use super::mesh::MeshReport;
 use crate::hat_binding::Phase;
 use crate::patterns;
+use crate::resources::Resources;
 
-/// Observed state of the machine. The operator writes `hats`, `mesh`, `summary.hats` and the conditions `Ready` and `IdentityConflict`.
-/// The agent writes everything else.
+/// Observed state of the machine. The operator writes `hats`, `mesh`, `summary.hats` and the conditions `Ready`, `IdentityConflict` and
+/// `StartsPods`. The agent writes everything else.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterNodeStatus {
@@ -52,6 +53,10 @@ pub struct ClusterNodeStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub runs: Option<bool>,
 
+    /// Who gives out the GPUs, by the configuration of the machine. Absent means `hats`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gpu_allocator: Option<GpuAllocator>,
+
     /// The last report by radio. Written by the operator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mesh: Option<MeshReport>,
@@ -72,7 +77,7 @@ pub struct ClusterNodeStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub summary: Option<Summary>,
 
-    /// Conditions by type. The operator writes `Ready` and `IdentityConflict`, the agent `DevicesHealthy` and `AsExpected`.
+    /// Conditions by type. The operator writes `Ready`, `IdentityConflict` and `StartsPods`, the agent `DevicesHealthy` and `AsExpected`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".to_owned()]))]
@@ -111,6 +116,18 @@ impl ClusterNodeStatus {
     /// The old name of [`ClusterNodeStatus::MAX_HATS`].
     #[deprecated(note = "use `ClusterNodeStatus::MAX_HATS`")]
     pub const MOST_HATS: usize = Self::MAX_HATS;
+}
+
+/// Who gives out the GPUs of a machine.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum GpuAllocator {
+    /// The operator gives them to hats.
+    #[default]
+    Hats,
+    /// A device plugin of Kubernetes gives them to pods, and no hat gets one.
+    DevicePlugin,
 }
 
 /// Host name, ids and addresses of a machine.
@@ -325,6 +342,12 @@ pub struct HatAssignment {
     /// True if the binding has `spec.run`. Only then a container gets its devices.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run: Option<bool>,
+    /// Cores and memory of the run. They stay taken until the entry is removed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resources: Option<Resources>,
+    /// Time at which the node was told to stop the hat. Only written with fair sharing, where no reservation counts on a hat that does not stop.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stopping_since: Option<Time>,
 }
 
 impl HatAssignment {

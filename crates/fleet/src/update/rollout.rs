@@ -55,6 +55,8 @@ pub struct Timing {
     pub pause: Duration,
     /// For the volumes of a storage machine to become healthy.
     pub rebuild: Duration,
+    /// For the runs of a cordoned machine to end. `None` if the drain stops them.
+    pub runs: Option<Duration>,
 }
 
 impl Timing {
@@ -184,23 +186,59 @@ impl<'a, S: Backend> Rollout<'a, S> {
         if change.stores {
             self.await_volumes(change).await?;
         }
-        let mut baseline = self.preflight(change).await?;
-        baseline.awaited = Some(change.awaited.keys().cloned().collect());
         // Before the cordon, which a restore would bring back.
-        if change.stays() {
-            self.backend.show(name, "saving a snapshot of etcd");
-            let snapshot = self.plan.snapshot_of(change);
-            self.backend.act(change, Action::Snapshot(&snapshot)).await.context("cannot save a snapshot of etcd")?;
-        }
+        let mut baseline = self.take_stock(change).await?;
         self.away.borrow_mut().insert(name);
         if change.drains() {
-            self.backend.show(name, "draining");
             self.retry(name, || self.backend.act(change, Action::Cordon)).await.context("cannot cordon it")?;
+            if self.await_runs(name).await? {
+                // Hours may have passed.
+                if change.stores {
+                    self.await_volumes(change).await?;
+                }
+                baseline = self.take_stock(change).await?;
+            }
+            self.backend.show(name, "draining");
             self.backend.act(change, Action::Drain).await.context("the drain did not end")?;
         }
         // Minutes may have passed, and an operation may have rebooted it.
         baseline.boot = self.preflight(change).await?.boot;
         Ok(baseline)
+    }
+
+    /// Notes how good the machine is, and saves etcd if the change does not go back.
+    async fn take_stock(&self, change: &Change) -> Result<Baseline> {
+        let mut baseline = self.preflight(change).await?;
+        baseline.awaited = Some(change.awaited.keys().cloned().collect());
+
+        if change.stays() {
+            self.backend.show(&change.host.name, "saving a snapshot of etcd");
+            let snapshot = self.plan.snapshot_of(change);
+            self.backend.act(change, Action::Snapshot(&snapshot)).await.context("cannot save a snapshot of etcd")?;
+        }
+        Ok(baseline)
+    }
+
+    /// Waits until a cordoned machine has no runs. Returns whether it had any.
+    async fn await_runs(&self, name: &str) -> Result<bool> {
+        let Some(limit) = self.timing.runs else { return Ok(false) };
+        let end = Instant::now() + limit;
+        let mut has_waited = false;
+
+        loop {
+            let members = self.retry(name, || self.backend.members()).await?;
+            let Some(runs) = member(&members, name)?.runs() else { return Ok(has_waited) };
+            ensure!(!self.has_failed.get(), "another machine has failed");
+            ensure!(
+                Instant::now() < end,
+                "it still has {runs} after {} s: raise --run-timeout, or end them with --stop-runs",
+                limit.as_secs()
+            );
+
+            self.backend.show(name, &format!("cordoned, and waiting for {runs}"));
+            has_waited = true;
+            sleep(self.timing.poll()).await;
+        }
     }
 
     async fn await_volumes(&self, change: &Change) -> Result<()> {

@@ -3,6 +3,7 @@
 #![allow(clippy::print_stderr, reason = "a failure names its seed")]
 
 mod lasting;
+mod runs;
 mod world;
 
 use std::collections::BTreeMap;

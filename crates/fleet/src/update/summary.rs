@@ -6,11 +6,11 @@ use super::baseline::joined;
 use super::charts::ChartChange;
 use super::plan::{Change, Plan, Strategy};
 use super::rollout::{FinalSystem, UpdateOutcome};
-use crate::cluster::Members;
+use crate::cluster::{Member, Members};
 use crate::flake::Host;
 use crate::terminal::{count, list, say};
 
-pub fn show_plan(plan: &Plan, members: &Members) {
+pub fn show_plan(plan: &Plan, members: &Members, awaits_runs: bool) {
     if !plan.up_to_date.is_empty() {
         say(format!("Up to date: {}", joined(&plan.up_to_date)));
     }
@@ -20,7 +20,7 @@ pub fn show_plan(plan: &Plan, members: &Members) {
             &stage
                 .changes
                 .iter()
-                .map(|change| (change.host.name.as_str(), effects(plan, change, members)))
+                .map(|change| (change.host.name.as_str(), effects(plan, change, members, awaits_runs)))
                 .collect::<Vec<_>>(),
         );
     }
@@ -60,19 +60,22 @@ pub fn lasting_effects(plan: &Plan) -> Vec<String> {
     k3s.chain(charts).chain(firmware).filter(|line| seen.insert(line.clone())).collect()
 }
 
-fn effects(plan: &Plan, change: &Change, members: &Members) -> String {
+fn effects(plan: &Plan, change: &Change, members: &Members, awaits_runs: bool) -> String {
     let (strategy, reboots) = match change.strategy {
         Strategy::Switch => ("switches without a reboot", false),
         Strategy::Reboot => ("reboots", true),
         Strategy::NoWayBack => ("reboots, and needs a hand if the new system does not boot", true),
         Strategy::Continue(_) => ("continues its trial", false),
     };
-    let hats: BTreeSet<_> =
-        members.get(&change.host.name).into_iter().flat_map(|it| &it.hats).map(|hat| &hat.name).collect();
+    let member = members.get(&change.host.name);
+    let interrupted = member.into_iter().flat_map(|it| &it.hats).filter(|hat| !(awaits_runs && hat.run_ends.is_some()));
+    let hats: BTreeSet<_> = interrupted.map(|hat| &hat.name).collect();
+    let runs = member.filter(|_| reboots && awaits_runs).and_then(Member::runs);
     let waits = plan.storage.can_spare(&change.host.name, reboots, &plan.storage, members).err();
     let waits = waits.filter(|_| !matches!(change.strategy, Strategy::Continue(_)));
     let effects = [
         Some(strategy.to_owned()),
+        runs.map(|runs| format!("waits for {runs}")),
         (reboots && !hats.is_empty()).then(|| format!("interrupts {}", joined(hats))),
         (change.to.has_firmware && matches!(change.strategy, Strategy::NoWayBack))
             .then(|| "rewrites its firmware".to_owned()),

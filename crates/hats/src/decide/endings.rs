@@ -22,8 +22,7 @@ pub fn decide_endings(world: &World, now: Moment, listed: Listed) -> Plan {
     if !listed.bindings {
         return Plan::default();
     }
-    let (rules, now) = (Rules::default(), now.whole_second());
-    let mut decision = Decision { world: world.clone(), rules, now, actions: vec![], questions: 0, answers_left: 0 };
+    let mut decision = Decision::new(world.clone(), Rules::default(), now, 0);
     for id in world.bindings.keys().filter(|id| !world.is_set_aside(id)) {
         decision.end(id, listed);
     }
@@ -61,16 +60,21 @@ impl Decision {
         self.make_transition(id, binding, cause, &message, None);
     }
 
-    /// The end or the renewal of a term, if the missing kinds cannot change it. They can change whether a waiting request is admitted.
+    /// The end or the renewal of a term, if the missing kinds cannot change it. They can change whether a waiting request is admitted, and whether
+    /// the node is cordoned.
     fn certain_term_end(&mut self, id: &Id, binding: &HatBinding, listed: Listed) -> Option<(Cause, String)> {
         let status = status_of(binding);
         status.expires_at.as_ref().filter(|ends| ends.0 <= self.now.wall)?;
         let name = binding.spec.hat.as_str();
-        let renews =
-            self.world.hat(name).map_or(!listed.hats, |hat| succession::policy(hat) == SuccessionPolicy::Renew);
+        let renews = binding.spec.term_seconds.is_none()
+            && self.world.hat(name).map_or(!listed.hats, |hat| succession::policy(hat) == SuccessionPolicy::Renew);
         let waits = |id: &Id| self.world.status(id).is_some_and(|status| status.phase == Phase::Pending);
-        let is_open =
-            || !(listed.hats && listed.policy) || self.world.live_of_hat.get(name).into_iter().flatten().any(waits);
+        let is_contested = self.world.is_fair() && !self.world.waiting.is_empty();
+        let is_open = || {
+            !(listed.hats && listed.policy)
+                || (status.node_name.is_some() && (!listed.nodes || is_contested))
+                || self.world.live_of_hat.get(name).into_iter().flatten().any(waits)
+        };
         if status.phase == Phase::Active && renews && is_open() {
             return None;
         }

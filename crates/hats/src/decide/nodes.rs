@@ -7,9 +7,10 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
-use hatrack_api::cluster_node::HatAssignment;
+use hatrack_api::cluster_node::{DeviceClass, HatAssignment};
 use hatrack_api::hat_binding::HatBinding;
 use hatrack_api::hat_policy::throttle as default;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::Decision;
 use crate::action::Action;
@@ -36,7 +37,7 @@ impl Decision {
     pub(super) fn fence(&mut self, name: &Name) {
         let can_be_fenced = |node: &&NodeView| node.has_hats() && !node.is_fenced() && !node.is_set_aside();
         let Some(node) = self.world.node(name).filter(can_be_fenced) else { return };
-        let left = self.fence_after(node).saturating_sub(node.silence_or_age(self.now.steady));
+        let left = node.last_heard().saturating_add(self.fence_after(node)).saturating_sub(self.now.steady);
         let transitions = node.lease.as_ref().map_or(0, |lease| lease.transitions).saturating_add(1);
         if left > Duration::ZERO {
             self.wake_after(left);
@@ -57,6 +58,11 @@ impl Decision {
         if !node.is_registered() || !node.is_ready(self.now.steady) || node.is_set_aside() {
             return None;
         }
+        let mut gpus = node.devices().iter().filter(|device| device.class == DeviceClass::Gpu);
+        if node.reports_device_plugin() && gpus.any(|gpu| status.devices.contains(&gpu.name)) {
+            return Some((Cause::DeviceLost, format!("node {name} now gives its GPUs to pods")));
+        }
+
         let grace = self.world.periods.device_grace;
         let lost = status.devices.iter().filter_map(|device| Some((device, node.lost_since(device)?)));
         let (device, since) = lost.min_by_key(|(_, since)| *since)?;
@@ -90,16 +96,17 @@ impl Decision {
 
     /// Whether a hat has stopped, by the agent's report or because the node was fenced.
     fn has_stopped(&self, node: &NodeView, id: &Id) -> bool {
-        node.is_fenced() || node.has_stopped(id) || !self.rules.has(Rule::Exclusive)
+        node.is_fenced() || node.has_stopped(id) || !self.world.rules.has(Rule::Exclusive)
     }
 
     /// The entry of a hat that the node has to stop.
     fn stopping<'a>(&self, id: &Id, hat: &'a HatAssignment) -> Cow<'a, HatAssignment> {
         let phase = self.world.status(id).map_or("Released", |status| status.phase.as_str());
-        if hat.phase == phase && hat.expires_at.is_none() {
+        let stopping_since = hat.stopping_since.clone().or(self.world.is_fair().then_some(Time(self.now.wall)));
+        if hat.phase == phase && hat.expires_at.is_none() && hat.stopping_since == stopping_since {
             return Cow::Borrowed(hat);
         }
-        Cow::Owned(HatAssignment { phase: phase.to_owned(), expires_at: None, ..hat.clone() })
+        Cow::Owned(HatAssignment { phase: phase.to_owned(), expires_at: None, stopping_since, ..hat.clone() })
     }
 
     /// The entry of a worn binding. The grace is written once and then kept.
@@ -116,7 +123,7 @@ impl Decision {
             (&hat.name, &hat.wearer, &*hat.phase) == (&spec.hat, &spec.wearer.spiffe_id, status.phase.as_str())
                 && (&hat.devices, &hat.expires_at) == (&status.devices, &status.expires_at)
                 && hat.grace_seconds.is_some()
-                && (hat.tunnel_key.as_ref(), hat.run) == (tunnel_key, run)
+                && (hat.tunnel_key.as_ref(), hat.run, hat.resources) == (tunnel_key, run, status.resources)
         };
         if let Some(hat) = known.filter(is_current) {
             return Some(Cow::Borrowed(hat));
@@ -131,6 +138,8 @@ impl Decision {
             grace_seconds: known.and_then(|hat| hat.grace_seconds).or_else(|| Some(self.grace())),
             tunnel_key: tunnel_key.cloned(),
             run,
+            resources: status.resources,
+            stopping_since: None,
         }))
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use hatrack_api::hat::{HatStatus, condition};
-use hatrack_api::hat_policy::{EnrollmentToken, HatPolicyStatus};
+use hatrack_api::hat_policy::{EnrollmentToken, HatPolicyStatus, Sharing};
 use hatrack_api::{Hat, HatPolicy};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
@@ -71,12 +71,20 @@ impl Decision {
         let reputation = if self.world.records.is_recounting() { known.reputation } else { tally.reputation() };
         let lifetime_wearers = Some(tally.wearers().max(known.lifetime_wearers.unwrap_or(0)));
         let conditions = self.hat_conditions(name, &known.conditions);
+        let volume = self.world.volume_of(hat).cloned();
         let is_known = hat.status.is_some()
+            && known.volume == volume
             && (known.reputation, known.lifetime_wearers) == (reputation, lifetime_wearers)
             && known.conditions == conditions
             && known.current_wearers.iter().map(String::as_str).eq(wearers());
         let current_wearers = || wearers().map(str::to_owned).collect();
-        (!is_known).then(|| HatStatus { reputation, lifetime_wearers, current_wearers: current_wearers(), conditions })
+        (!is_known).then(|| HatStatus {
+            reputation,
+            lifetime_wearers,
+            current_wearers: current_wearers(),
+            volume,
+            conditions,
+        })
     }
 
     fn hat_conditions(&self, name: &str, known: &[Condition]) -> Vec<Condition> {
@@ -151,6 +159,7 @@ fn status_or_first(world: &World, policy: &HatPolicy) -> HatPolicyStatus {
     let first = || HatPolicyStatus {
         restrict_release_by_default: Some(true),
         enrollment_token_by_default: Some(EnrollmentToken::ServiceAccount),
+        sharing_by_default: Some(Sharing::Fair),
         verdicts: world.copied_verdicts.to_vec(),
         ..HatPolicyStatus::default()
     };

@@ -15,6 +15,7 @@ use crate::authority::granted;
 use crate::lifecycle::{Cause, complete, condition_of, has_condition, next, outcome_of, set_condition};
 use crate::moment::seconds_after;
 use crate::objects::{is_finalized, status_of};
+use crate::placement::term;
 use crate::quorum;
 use crate::record::{record, record_name};
 use crate::request::Request;
@@ -46,9 +47,10 @@ impl Decision {
         status.phase = phase;
         let mut spec = self.swap_spec(id, &binding, event, cause.as_str(), message);
         self.update_place_and_times(&binding, cause, &mut status, &mut spec);
-        if let Some(Admission { placement, previous, .. }) = admission {
+        if let Some(Admission { placement, resources, previous, .. }) = admission {
             status.node_name = placement.as_ref().map(|placement| placement.node.clone());
             status.devices = placement.map(|placement| placement.devices).unwrap_or_default();
+            status.resources = resources;
             spec.previous_wearer = previous;
         }
         spec.outcome = Some(outcome_of(&status));
@@ -64,15 +66,20 @@ impl Decision {
 
     /// Sets the times of a hat that is put on for the first time. They are kept when it moves.
     fn start_term(&self, binding: &HatBinding, status: &mut HatBindingStatus) {
-        let hat = self.world.hat(&binding.spec.hat);
-        let term = hat.and_then(|hat| hat.spec.term_seconds).filter(|seconds| *seconds > 0);
         status.bound_at = Some(Time(self.now.wall));
         status.warmup_ends_at = Some(Time(seconds_after(self.now.wall, self.limits(binding).warmup)));
-        status.expires_at = term.map(|seconds| Time(seconds_after(self.now.wall, seconds)));
+        status.expires_at = self.end_of_term(binding).map(Time);
+    }
+
+    /// The end of a term that starts now; `None` if it is unlimited.
+    pub(super) fn end_of_term(&self, binding: &HatBinding) -> Option<Timestamp> {
+        let seconds = term(&self.world.hat(&binding.spec.hat)?.spec, &binding.spec)?;
+
+        Some(seconds_after(self.now.wall, seconds))
     }
 
     fn is_warmup_over(&self, ends: Option<&Time>) -> bool {
-        ends.is_none_or(|ends| ends.0 <= self.now.wall) || !self.rules.has(Rule::Warmup)
+        ends.is_none_or(|ends| ends.0 <= self.now.wall) || !self.world.rules.has(Rule::Warmup)
     }
 
     /// Restarts the term after a renewal, and clears the place after a SwapOff.
@@ -85,15 +92,14 @@ impl Decision {
     ) {
         let now = Time(self.now.wall);
         if cause == Cause::Renewed {
-            let hat = self.world.hat(&binding.spec.hat);
-            let term = hat.and_then(|hat| hat.spec.term_seconds).filter(|seconds| *seconds > 0);
-            status.expires_at = term.map(|seconds| Time(seconds_after(self.now.wall, seconds)));
+            status.expires_at = self.end_of_term(binding).map(Time);
         }
         if spec.event != SwapEvent::SwapOff {
             return;
         }
         status.node_name = None;
         status.devices = vec![];
+        status.resources = None;
         if status.bound_at.is_some() {
             let sticky = self.limits(binding).sticky_attribution;
             status.sticky_attribution_ends_at = Some(Time(seconds_after(self.now.wall, sticky)));

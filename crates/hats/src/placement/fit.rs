@@ -3,9 +3,12 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use hatrack_api::HatBindingSpec;
 use hatrack_api::cluster_node::{Device, DeviceClass};
 use hatrack_api::hat::{DeviceRequest, Requirements};
 
+use super::closeness::{Distance, neighbourhoods};
+use super::needs::adapted;
 use crate::explain::Misfit;
 use crate::requirements::{Evaluator, Signature};
 use crate::world::node::{GroupKey, NodeView};
@@ -14,9 +17,10 @@ use crate::world::node::{GroupKey, NodeView};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Score {
     /// Total size of the chosen devices.
-    size: u128,
+    pub size: u128,
     /// Number of free devices that are left in the requested classes, or in all classes if the hat requests no device.
     left: usize,
+    distance: Distance,
 }
 
 /// How a node meets the requirements.
@@ -28,9 +32,8 @@ pub(crate) struct Fit {
 }
 
 impl Fit {
-    /// Names of the chosen devices on a node of this group, sorted.
-    pub fn devices(&self, node: &NodeView, exclusive: bool) -> Vec<String> {
-        let available = node.available(exclusive);
+    /// Names of the chosen devices, sorted, on a node with such available ones.
+    pub fn devices(&self, node: &NodeView, available: &[usize]) -> Vec<String> {
         let chosen = self.chosen.iter().filter_map(|index| Some(&node.devices().get(*available.get(*index)?)?.name));
         let mut names: Vec<String> = chosen.cloned().collect();
         names.sort();
@@ -45,7 +48,15 @@ pub(crate) struct HatRequirements {
     /// Whether the result is the same for all nodes of a group.
     by_group: bool,
     cache: Mutex<HashMap<GroupKey, Result<Arc<Fit>, Misfit>>>,
+    /// What requests with their own counts, a tunnel or a run make of them.
+    variants: Mutex<HashMap<Variant, Arc<Self>>>,
 }
+
+/// The counts of a request, and whether it has a tunnel and a run.
+type Variant = (Vec<(String, i64)>, bool, bool);
+
+/// Maximum number of variants of a hat. A full cache is cleared.
+const MAX_VARIANTS: usize = 256;
 
 /// Maximum number of cached groups for each hat. A full cache is cleared.
 const MAX_CACHED: usize = 1 << 16;
@@ -54,7 +65,32 @@ impl HatRequirements {
     pub fn new(evaluator: &Evaluator, spec: Requirements) -> Self {
         let selectors = spec.devices.iter().flat_map(|request| &request.selectors);
         let by_group = spec.node.iter().chain(selectors).all(|expression| evaluator.is_by_signature(expression));
-        Self { spec, by_group, cache: Mutex::default() }
+        Self { spec, by_group, cache: Mutex::default(), variants: Mutex::default() }
+    }
+
+    /// The requirements of one request for the hat.
+    pub fn of_request(self: &Arc<Self>, evaluator: &Evaluator, request: &HatBindingSpec) -> Arc<Self> {
+        if request.devices.is_empty() && request.tunnel_key.is_none() && request.run.is_none() {
+            return Arc::clone(self);
+        }
+
+        let counts = request.devices.iter().map(|own| (own.name.clone(), own.count)).collect();
+        let mut variants = self.variants.lock().unwrap_or_else(PoisonError::into_inner);
+        if variants.len() >= MAX_VARIANTS {
+            variants.clear();
+        }
+
+        let variant = variants.entry((counts, request.tunnel_key.is_some(), request.run.is_some()));
+        Arc::clone(variant.or_insert_with(|| Arc::new(Self::new(evaluator, adapted(&self.spec, request)))))
+    }
+
+    /// The number of requested devices.
+    pub fn count(&self) -> usize {
+        self.spec.devices.iter().map(count).sum()
+    }
+
+    pub fn requests(&self, class: DeviceClass) -> bool {
+        self.spec.devices.iter().any(|request| request.class == class)
     }
 
     pub fn spec(&self) -> &Requirements {
@@ -71,7 +107,7 @@ impl HatRequirements {
         if let Some(known) = self.cache.lock().unwrap_or_else(PoisonError::into_inner).get(group) {
             return known.clone();
         }
-        let result = fit(evaluator, node, &self.spec, true).map(Arc::new);
+        let result = fit(evaluator, node, &self.spec, &node.available(true)).map(Arc::new);
         let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
         if cache.len() >= MAX_CACHED {
             cache.clear();
@@ -85,12 +121,12 @@ fn count(request: &DeviceRequest) -> usize {
     usize::try_from(request.count.unwrap_or(1)).unwrap_or(1).max(1)
 }
 
-/// Checks a node without the cache.
+/// Checks a node without the cache. `available` are the indexes of the devices to choose from.
 pub(crate) fn fit(
     evaluator: &Evaluator,
     node: &NodeView,
     requirements: &Requirements,
-    exclusive: bool,
+    available: &[usize],
 ) -> Result<Fit, Misfit> {
     for expression in &requirements.node {
         match evaluator.evaluate(expression, (&node.node, node.signature), None) {
@@ -99,12 +135,12 @@ pub(crate) fn fit(
             Err(error) => return Err(Misfit::Fails { expression: expression.clone(), error }),
         }
     }
-    let free: Vec<Candidate<'_>> = candidates(node, exclusive);
+    let free: Vec<Candidate<'_>> = candidates(node, available);
     let mut suitable = vec![];
     for request in &requirements.devices {
         let fitting = suitable_devices(evaluator, node, request, &free)?;
         if fitting.len() < count(request) {
-            return Err(shortage(evaluator, node, request, &free, fitting.len(), exclusive));
+            return Err(shortage(evaluator, node, request, &free, fitting.len()));
         }
         suitable.push(fitting);
     }
@@ -112,14 +148,29 @@ pub(crate) fn fit(
     let requests = requirements.devices.iter().zip(&suitable);
     let slots: Vec<&Vec<usize>> =
         requests.flat_map(|(request, fitting)| std::iter::repeat_n(fitting, count(request))).collect();
-    let Some(chosen) = matching(&slots, free.len()) else {
+    let Some(chosen) = matching(&slots, 0..free.len()) else {
         return Err(Misfit::Contended(requirements.devices.first().map_or(DeviceClass::Gpu, |request| request.class)));
     };
     let is_requested =
         |class: DeviceClass| slots.is_empty() || requirements.devices.iter().any(|request| request.class == class);
     let left = free.iter().filter(|candidate| is_requested(candidate.device.class)).count() - chosen.len();
-    let size = chosen.iter().map(|index| free[*index].size).fold(0, u128::saturating_add);
-    Ok(Fit { score: Score { size, left }, chosen })
+    let size = total_size(&chosen, &free);
+
+    let is_suitable = |index: &usize| suitable.iter().any(|fitting| fitting.binary_search(index).is_ok());
+    let sets = neighbourhoods((0..free.len()).filter(is_suitable).map(|index| (index, free[index].device)));
+    let close = sets.into_iter().filter(|(_, set)| set.len() >= slots.len()).find_map(|(distance, set)| {
+        let chosen = matching(&slots, set.into_iter())?;
+        (total_size(&chosen, &free) == size).then_some((distance, chosen))
+    });
+    let (distance, chosen) = close.unwrap_or((Distance::Unknown, chosen));
+
+    // One device is as close to itself on every node.
+    let distance = if chosen.len() > 1 { distance } else { Distance::OneRoot };
+    Ok(Fit { score: Score { size, left, distance }, chosen })
+}
+
+fn total_size(chosen: &[usize], free: &[Candidate<'_>]) -> u128 {
+    chosen.iter().map(|index| free[*index].size).fold(0, u128::saturating_add)
 }
 
 struct Candidate<'a> {
@@ -129,13 +180,13 @@ struct Candidate<'a> {
 }
 
 /// The available devices, in the order of allocation.
-fn candidates(node: &NodeView, exclusive: bool) -> Vec<Candidate<'_>> {
+fn candidates<'a>(node: &'a NodeView, available: &[usize]) -> Vec<Candidate<'a>> {
     let devices = node.devices();
     let candidate = |index: &usize| {
         let info = node.device_info[*index];
         Candidate { device: &devices[*index], signature: info.signature, size: info.size }
     };
-    node.available(exclusive).iter().map(candidate).collect()
+    available.iter().map(candidate).collect()
 }
 
 /// Indexes of the free devices that match a request.
@@ -171,40 +222,39 @@ fn failing<'a>(
     Ok(None)
 }
 
-/// Why a node has too few devices for a request.
+/// Why a node has too few devices for a request. That it would lack them even if it were idle comes before that they are in use.
 fn shortage(
     evaluator: &Evaluator,
     node: &NodeView,
     request: &DeviceRequest,
     free: &[Candidate<'_>],
     fitting: usize,
-    exclusive: bool,
 ) -> Misfit {
     let class = request.class;
-    let present: Vec<&Device> = node.devices().iter().filter(|device| device.class == class).collect();
-    let Some(unusable) = present.first().filter(|_| present.iter().all(|device| !device.health.takes_new_hats()))
-    else {
-        let of_class: Vec<&Candidate<'_>> = free.iter().filter(|candidate| candidate.device.class == class).collect();
-        return match of_class.last() {
-            None if present.is_empty() => Misfit::NoDevice(class),
-            None if node.uses_device_plugin(class) => Misfit::LeftToKubernetes(class),
-            None => Misfit::InUse(class),
-            Some(_) if fitting > 0 || request.selectors.is_empty() => {
-                let usable = present.iter().filter(|device| device.health.takes_new_hats()).count();
-                let free = if fitting > 0 { fitting } else { of_class.len() };
-                Misfit::TooFew {
-                    class,
-                    has: free,
-                    needs: count(request),
-                    in_use: exclusive && free < usable && usable >= count(request),
-                }
-            }
-            Some(largest) => {
-                only_unusable(evaluator, node, request).unwrap_or_else(|| unmet(evaluator, node, request, largest))
-            }
-        };
+    let mut present = node.devices().iter().filter(|device| device.class == class).peekable();
+    let Some(first) = present.peek().copied() else { return Misfit::NoDevice(class) };
+    if present.all(|device| !device.health.takes_new_hats()) {
+        return Misfit::Unusable { class, reason: first.health.reason.clone() };
+    }
+    if node.uses_device_plugin(class) {
+        return Misfit::LeftToKubernetes(class);
+    }
+
+    let usable = candidates(node, &node.available(false));
+    let needs = count(request);
+    let is_of_class = |candidate: &&Candidate<'_>| candidate.device.class == class;
+    let largest = |devices: &[Candidate<'_>]| {
+        let largest = devices.iter().rfind(is_of_class);
+        largest.map_or(Misfit::InUse(class), |largest| unmet(evaluator, node, request, largest))
     };
-    Misfit::Unusable { class, reason: unusable.health.reason.clone() }
+
+    // An expression that fails on a device in use holds nothing.
+    match suitable_devices(evaluator, node, request, &usable).map_or(needs, |all| all.len()) {
+        0 => only_unusable(evaluator, node, request).unwrap_or_else(|| largest(&usable)),
+        has if has < needs => Misfit::TooFew { class, has, needs, in_use: false },
+        _ if fitting > 0 => Misfit::TooFew { class, has: fitting, needs, in_use: true },
+        _ => largest(free),
+    }
 }
 
 /// The misfit if some devices match a request, and none of them takes a new hat.
@@ -235,10 +285,10 @@ fn unmet(evaluator: &Evaluator, node: &NodeView, request: &DeviceRequest, larges
 
 /// Assigns a device to each slot, with the lowest total size. Devices are tried by size, and one is chosen if all chosen devices still find a slot
 /// (augmenting paths). Such sets form a transversal matroid, for which the greedy choice is optimal.
-fn matching(slots: &[&Vec<usize>], devices: usize) -> Option<Vec<usize>> {
+fn matching(slots: &[&Vec<usize>], devices: impl Iterator<Item = usize>) -> Option<Vec<usize>> {
     let mut holds: Vec<Option<usize>> = vec![None; slots.len()];
     let finds_a_slot = |device: &usize| assign(*device, slots, &mut holds, &mut vec![false; slots.len()]);
-    let chosen: Vec<usize> = (0..devices).filter(finds_a_slot).take(slots.len()).collect();
+    let chosen: Vec<usize> = devices.filter(finds_a_slot).take(slots.len()).collect();
     (chosen.len() == slots.len()).then_some(chosen)
 }
 
@@ -289,7 +339,7 @@ mod tests {
             let suitable = |rng: &mut Rng| (0..sizes.len()).filter(|_| rng.bool()).collect::<Vec<usize>>();
             let requests: Vec<Vec<usize>> = (0..rng.usize(0..5)).map(|_| suitable(&mut rng)).collect();
             let slots: Vec<&Vec<usize>> = requests.iter().collect();
-            let chosen = matching(&slots, sizes.len());
+            let chosen = matching(&slots, 0..sizes.len());
             let size = chosen.map(|chosen| chosen.iter().map(|device| sizes[*device]).sum());
             assert_eq!(size, least(&slots, &sizes, &mut vec![]), "{requests:?} of {sizes:?}");
             found += usize::from(size.is_some() && slots.len() > 1);

@@ -2,19 +2,24 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use hatrack_api::hat::Requirements;
+use jiff::Timestamp;
 
-use super::PlacementRequest;
+use super::backfill::check;
+use super::demand::{Demand, RunDemand};
+use super::fit::HatRequirements;
 use crate::explain::{Misfit, Unschedulable};
 use crate::objects::status_of;
 use crate::world::{Id, Name, World};
 
-/// The counts of each hat that has waiting requests.
+/// Maximum number of different demands that are counted. A full cache is cleared.
+const MAX_DEMANDS: usize = 64;
+
+/// The counts of each demand that waits.
 #[derive(Debug, Default)]
-pub(crate) struct Reasons(Mutex<BTreeMap<Name, Counts>>);
+pub(crate) struct Reasons(Mutex<Vec<Counts>>);
 
 /// A copy starts empty, because the nodes of two worlds change apart.
 impl Clone for Reasons {
@@ -25,7 +30,9 @@ impl Clone for Reasons {
 
 #[derive(Debug)]
 struct Counts {
-    requirements: Requirements,
+    requirements: Arc<HatRequirements>,
+    run: Option<RunDemand>,
+    ends: Option<Timestamp>,
     steady: Duration,
     /// The nodes that have to be checked again.
     changed: BTreeSet<Name>,
@@ -37,36 +44,50 @@ struct Counts {
 
 impl Reasons {
     pub fn invalidate(&mut self, node: &Name) {
-        for counts in self.0.get_mut().unwrap_or_else(PoisonError::into_inner).values_mut() {
+        for counts in self.0.get_mut().unwrap_or_else(PoisonError::into_inner) {
             counts.changed.insert(node.clone());
         }
     }
 }
 
 /// Why no node fits a request: `0/5 nodes: 4 have no gpu, 1 is cordoned`.
-pub(super) fn summary(world: &World, request: PlacementRequest<'_>, steady: Duration) -> String {
-    // A node that has worn this binding may refuse it alone.
-    if !request.exclusive || world.bound(request.binding).is_some_and(|known| status_of(known).bound_at.is_some()) {
-        let registered = world.nodes.values().filter(|node| node.is_registered());
-        let misfits = registered.filter_map(|node| request.check(world, node, steady).err());
+pub(super) fn summary(world: &World, demand: &Demand<'_>) -> String {
+    // A node that has worn this binding may refuse it alone, and one that is reserved for it refuses all others.
+    let status = status_of(demand.binding);
+    if status.bound_at.is_some() || status.reservation.is_some() {
+        let misfits = demand.nodes(world).filter_map(|(_, node)| check(world, demand, node).err());
         return Unschedulable::NoNode(misfits.collect()).to_string();
     }
-    let fresh = || Counts {
-        requirements: request.requirements.spec().clone(),
-        steady,
-        changed: world.nodes.keys().cloned().collect(),
-        of_node: BTreeMap::new(),
-        of_reason: BTreeMap::new(),
+
+    // Only a reservation makes the end matter.
+    let ends = demand.ends.filter(|_| world.reservations().next().is_some());
+    let is_same = |counts: &Counts| {
+        Arc::ptr_eq(&counts.requirements, &demand.requirements)
+            && (&counts.run, counts.ends, counts.steady) == (&demand.run, ends, demand.now.steady)
     };
+
     let mut known = world.node_index.reasons.0.lock().unwrap_or_else(PoisonError::into_inner);
-    let counts = known.entry(request.hat.into()).or_insert_with(fresh);
-    if counts.steady != steady || counts.requirements != *request.requirements.spec() {
-        *counts = fresh();
-    }
-    let any_request = PlacementRequest { binding: &Id::FIRST, ..request };
+    let position = known.iter().position(is_same).unwrap_or_else(|| {
+        if known.len() >= MAX_DEMANDS {
+            known.clear();
+        }
+        known.push(Counts {
+            requirements: Arc::clone(&demand.requirements),
+            run: demand.run.clone(),
+            ends,
+            steady: demand.now.steady,
+            changed: world.nodes.keys().cloned().collect(),
+            of_node: BTreeMap::new(),
+            of_reason: BTreeMap::new(),
+        });
+        known.len() - 1
+    });
+
+    let counts = &mut known[position];
+    let anybody = Demand { id: &Id::FIRST, ..demand.clone() };
     for name in std::mem::take(&mut counts.changed) {
         let node = world.node(&name).filter(|node| node.is_registered());
-        counts.set(name, node.and_then(|node| any_request.check(world, node, steady).err()));
+        counts.set(name, node.and_then(|node| check(world, &anybody, node).err()));
     }
     counts.text()
 }

@@ -8,29 +8,41 @@ use super::id::Name;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct HatWearers {
     bindings: usize,
-    /// Number of bindings of each identity.
-    identities: OrdMap<Name, usize>,
+    identities: OrdMap<Name, Holding>,
     /// Number of bindings that are Active by a quorum.
     by_quorum: usize,
 }
 
+/// What one wearer has by a hat.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Holding {
+    pub bindings: usize,
+    pub devices: usize,
+}
+
 impl HatWearers {
-    pub(super) fn add(&mut self, wearer: &str, is_by_quorum: bool) {
+    pub(super) fn add(&mut self, wearer: &str, devices: usize, is_by_quorum: bool) {
         self.bindings += 1;
         self.by_quorum += usize::from(is_by_quorum);
         match self.identities.get_mut(wearer) {
-            Some(count) => *count += 1,
-            None => _ = self.identities.insert(wearer.into(), 1),
+            Some(known) => *known = Holding { bindings: known.bindings + 1, devices: known.devices + devices },
+            None => _ = self.identities.insert(wearer.into(), Holding { bindings: 1, devices }),
         }
     }
 
-    pub(super) fn remove(&mut self, wearer: &str, was_by_quorum: bool) {
+    pub(super) fn remove(&mut self, wearer: &str, devices: usize, was_by_quorum: bool) {
         self.bindings -= 1;
         self.by_quorum -= usize::from(was_by_quorum);
         match self.identities.get_mut(wearer) {
-            Some(count) if *count > 1 => *count -= 1,
+            Some(known) if known.bindings > 1 => {
+                *known = Holding { bindings: known.bindings - 1, devices: known.devices - devices };
+            }
             _ => _ = self.identities.remove(wearer),
         }
+    }
+
+    pub fn holding(&self, wearer: &str) -> Option<Holding> {
+        self.identities.get(wearer).copied()
     }
 
     /// Number of worn bindings.

@@ -3,11 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hatrack_api::hat_binding::{HatBinding, HatBindingStatus, Phase, condition};
+use hatrack_api::hat_binding::{HatBinding, HatBindingStatus, Phase, Reservation, condition};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::node_index::NodeEntries;
+use super::room::Usage;
 use super::stop_reports::StopReports;
 use super::{Id, Name, NameTask, NodeView, QueueKey, Step, UidTask, World};
 use crate::lifecycle::condition_of;
@@ -84,7 +85,8 @@ impl World {
         let wearers_changed =
             self.update_wearers(before.filter(BindingState::is_worn), after.filter(BindingState::is_worn));
         self.update_nodes(id, before.map(|state| state.status), after.map(|state| state.status));
-        if live_changed || wearers_changed {
+        let reservation_changed = self.update_reserved(id, before, after);
+        if live_changed || wearers_changed || reservation_changed {
             for state in before.filter(|_| !is_same).into_iter().chain(last) {
                 self.invalidate_competitors(state.binding);
             }
@@ -108,6 +110,24 @@ impl World {
         }
     }
 
+    /// Updates the index of reservations. Returns whether that of the binding has changed.
+    fn update_reserved(&mut self, id: &Id, before: Option<BindingState<'_>>, after: Option<BindingState<'_>>) -> bool {
+        let before = before.and_then(BindingState::reservation);
+        let after = after.and_then(BindingState::reservation);
+        if before == after {
+            return false;
+        }
+
+        match after {
+            Some(_) => self.reserved.insert(id.clone()),
+            None => self.reserved.remove(id),
+        };
+        for reservation in before.into_iter().chain(after) {
+            self.invalidate_reservation(reservation);
+        }
+        true
+    }
+
     /// Updates the indexes of live bindings. Returns whether anything changed but the status.
     fn update_live(&mut self, id: &Id, before: Option<BindingState<'_>>, after: Option<BindingState<'_>>) -> bool {
         if let Some(state) = before.filter(BindingState::is_unschedulable) {
@@ -116,16 +136,23 @@ impl World {
         if let Some(state) = after.filter(BindingState::is_unschedulable) {
             self.unschedulable.insert(queue_key(id, state.binding));
         }
+        let waits = |state: Option<BindingState<'_>>| {
+            state.filter(|state| state.status.phase == Phase::Pending).map(|state| queue_key(id, state.binding))
+        };
+        if waits(before) != waits(after) {
+            waits(before).map(|key| self.waiting.remove(&key));
+            self.waiting.extend(waits(after));
+        }
         let has_changed = before.map(BindingState::key) != after.map(BindingState::key);
         if has_changed && let Some(BindingState { binding, .. }) = before {
             self.live.remove(&queue_key(id, binding));
             self.remove_from_hat(&binding.spec.hat, id);
-            self.live_of_wearer.remove(&binding.spec.wearer.spiffe_id, id);
+            self.live_of_wearer.remove(&binding.spec.wearer.spiffe_id, queue_key(id, binding));
         }
         if has_changed && let Some(BindingState { binding, .. }) = after {
             self.live.insert(queue_key(id, binding));
             self.live_of_hat.entry(binding.spec.hat.as_str().into()).or_default().insert(id.clone());
-            self.live_of_wearer.insert(&binding.spec.wearer.spiffe_id, id.clone());
+            self.live_of_wearer.insert(&binding.spec.wearer.spiffe_id, queue_key(id, binding));
         }
         has_changed
     }
@@ -143,19 +170,19 @@ impl World {
     fn update_wearers(&mut self, before: Option<BindingState<'_>>, after: Option<BindingState<'_>>) -> bool {
         let has_changed = before.map(BindingState::wearer) != after.map(BindingState::wearer);
         if has_changed && let Some(state) = before {
-            let (hat, wearer, is_by_quorum) = state.wearer();
+            let (hat, wearer, devices, is_by_quorum) = state.wearer();
             self.work.add_name(NameTask::HatStatus, hat);
             if let Some(wearers) = self.wearers.get_mut(hat) {
-                wearers.remove(wearer, is_by_quorum);
+                wearers.remove(wearer, devices, is_by_quorum);
                 if wearers.bindings() == 0 {
                     self.wearers.remove(hat);
                 }
             }
         }
         if has_changed && let Some(state) = after {
-            let (hat, wearer, is_by_quorum) = state.wearer();
+            let (hat, wearer, devices, is_by_quorum) = state.wearer();
             self.work.add_name(NameTask::HatStatus, hat);
-            self.wearers.entry(hat.into()).or_default().add(wearer, is_by_quorum);
+            self.wearers.entry(hat.into()).or_default().add(wearer, devices, is_by_quorum);
         }
         has_changed
     }
@@ -163,13 +190,12 @@ impl World {
     /// Updates the bindings and devices of nodes.
     fn update_nodes(&mut self, id: &Id, before: Option<&HatBindingStatus>, after: Option<&HatBindingStatus>) {
         let (was_on, is_on) = (before.and_then(worn_node), after.and_then(worn_node));
-        let devices = |status: Option<&HatBindingStatus>| status.map_or(&[][..], |status| &status.devices).to_vec();
         if let Some(node) = was_on.filter(|node| is_on != Some(*node)) {
             self.change_node(node, |view| view.remove_binding(id));
         }
-        if let Some(node) = is_on {
-            if was_on != is_on || before.map(|status| &status.devices) != after.map(|status| &status.devices) {
-                self.change_node(node, |view| view.add_binding(id, devices(after)));
+        if let Some((node, status)) = is_on.zip(after) {
+            if was_on != is_on || before.is_none_or(|before| !Usage::is_same(before, status)) {
+                self.change_node(node, |view| view.add_binding(id, Usage::of(status)));
             }
             self.work.add_name(NameTask::Assign, node);
         }
@@ -196,11 +222,12 @@ impl World {
     /// Assumes that nodes have stopped the hats that ended within the stop timeout. Only for copies that answer "what if".
     pub(crate) fn assume_stopped(&mut self, now: Moment) {
         let limit = SignedDuration::try_from(self.periods.stop).unwrap_or(SignedDuration::MAX);
-        let has_just_ended = |id: &Id| {
+        let has_just_ended = |(id, node): &&(Id, Name)| {
             let ended = self.status(id).and_then(|status| status.ended_at.as_ref());
-            ended.is_some_and(|ended| now.wall.duration_since(ended.0) < limit)
+            let told = || self.node(node)?.assignment(id)?.stopping_since.as_ref();
+            ended.or_else(told).is_some_and(|ended| now.wall.duration_since(ended.0) < limit)
         };
-        let stopping: Vec<_> = self.node_index.stopping.iter().filter(|(id, _)| has_just_ended(id)).cloned().collect();
+        let stopping: Vec<_> = self.node_index.stopping.iter().filter(has_just_ended).cloned().collect();
         for (id, node) in stopping {
             self.change_node(&node, |view| view.assume_stopped(&id));
         }
@@ -242,10 +269,14 @@ impl<'a> BindingState<'a> {
         (created(&self.binding.metadata), &spec.hat, &spec.wearer.spiffe_id)
     }
 
-    /// Hat, wearer, and whether the binding is Active by a quorum.
-    fn wearer(self) -> (&'a str, &'a str, bool) {
+    /// Hat, wearer, number of devices, and whether the binding is Active by a quorum.
+    fn wearer(self) -> (&'a str, &'a str, usize, bool) {
         let spec = &self.binding.spec;
-        (&spec.hat, &spec.wearer.spiffe_id, quorum::is_active_by_quorum(self.status))
+        (&spec.hat, &spec.wearer.spiffe_id, self.status.devices.len(), quorum::is_active_by_quorum(self.status))
+    }
+
+    fn reservation(self) -> Option<&'a Reservation> {
+        self.status.reservation.as_ref().filter(|_| self.status.phase == Phase::Pending)
     }
 
     fn is_live(&self) -> bool {

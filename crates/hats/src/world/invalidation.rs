@@ -3,17 +3,21 @@
 use std::time::Duration;
 
 use hatrack_api::hat::SuccessionPolicy;
-use hatrack_api::hat_binding::{HatBinding, Phase};
+use hatrack_api::hat_binding::{HatBinding, Phase, Reservation};
 use hatrack_api::hat_swap::SwapEvent;
 use hatrack_api::{Hat, HatSwap};
 use imbl::OrdSet;
 
 use super::indexes::queue_key;
-use super::{Id, Name, NameTask, RecordName, Step, UidTask, World};
+use super::{Id, Name, NameTask, QueueKey, RecordName, Step, UidTask, World};
 use crate::action::Action;
 use crate::moment::Moment;
 use crate::objects::{name_of, status_of};
 use crate::succession;
+
+/// Number of bindings up to which the requests of a wearer or for a hat are queued one by one. More are queued by that name, so that each
+/// change of a sweep does not visit all its requests.
+const FEW: usize = 4;
 
 impl World {
     /// A record affects its binding and the wearer's other requests. The end of a term also affects requests for a hat without succession.
@@ -31,23 +35,29 @@ impl World {
             return;
         }
         self.work.add_name(NameTask::HatStatus, &record.hat);
-        self.invalidate_requests_of(&record.wearer.spiffe_id);
+        self.invalidate_requests(NameTask::RequestsOfWearer, &record.wearer.spiffe_id);
         let has_succession = |hat: &Hat| succession::policy(hat) != SuccessionPolicy::None;
         if record.event == SwapEvent::SwapOff && !self.hat(&record.hat).is_none_or(has_succession) {
-            self.invalidate_requests(&self.all_of_hat(&record.hat));
+            self.invalidate_requests(NameTask::RequestsOfHat, &record.hat);
         }
     }
 
     /// A binding competes with the wearer's other requests and, if the number of wearers is limited, with other requests for the hat.
     pub(super) fn invalidate_competitors(&mut self, binding: &HatBinding) {
         let hat = &binding.spec.hat;
-        self.invalidate_requests_of(&binding.spec.wearer.spiffe_id);
+        self.invalidate_requests(NameTask::RequestsOfWearer, &binding.spec.wearer.spiffe_id);
         if self.policy.as_ref().and_then(|policy| policy.spec.bootstrap.as_ref()).is_some_and(|first| first.hat == *hat)
         {
             self.invalidate_bindings(&self.all_of_hat(hat));
         } else if self.hat(hat).is_some_and(|hat| hat.spec.max_wearers.is_some()) {
-            self.invalidate_requests(&self.all_of_hat(hat));
+            self.invalidate_requests(NameTask::RequestsOfHat, hat);
         }
+    }
+
+    /// A reservation affects all requests that look for a node.
+    pub(super) fn invalidate_reservation(&mut self, reservation: &Reservation) {
+        self.node_index.reasons.invalidate(&self.name_of_node(&reservation.node_name));
+        self.work.add_unschedulable();
     }
 
     /// A verdict affects the wearer's other bindings, and whether those with verdicts can be removed.
@@ -83,21 +93,44 @@ impl World {
         }
     }
 
-    /// Only those that are Pending.
-    fn invalidate_requests<'a>(&mut self, ids: impl IntoIterator<Item = &'a Id>) {
-        for id in ids {
-            self.invalidate_request(id);
+    /// Queues the Pending bindings of a wearer or of a hat.
+    fn invalidate_requests(&mut self, task: NameTask, name: &str) {
+        let live = match task {
+            NameTask::RequestsOfWearer => self.live_of_wearer.count(name),
+            _ => self.live_of_hat.get(name).map_or(0, OrdSet::len),
+        };
+        if live <= FEW {
+            return self.queue_requests(task, name);
+        }
+
+        // Those that a running sweep has not reached yet belong to it.
+        if self.work.is_admitting() && !self.work.has_name(task, name) {
+            self.queue_requests(task, name);
+        }
+        self.work.add_name(task, name);
+    }
+
+    /// Queues each request that is queued by the name of its wearer or its hat.
+    pub(crate) fn queue_named_requests(&mut self) {
+        for task in [NameTask::RequestsOfWearer, NameTask::RequestsOfHat] {
+            for name in self.work.take_names(task) {
+                self.queue_requests(task, &name);
+            }
         }
     }
 
-    fn invalidate_requests_of(&mut self, wearer: &str) {
-        let live = self.live_of_wearer.get(wearer).cloned();
-        self.invalidate_requests(live.iter().flat_map(|live| live.iter()));
-    }
+    fn queue_requests(&mut self, task: NameTask, name: &str) {
+        let request = |id: &Id| {
+            let binding = self.bound(id).filter(|binding| status_of(binding).phase == Phase::Pending)?;
+            Some(queue_key(id, binding))
+        };
+        let keys: Vec<QueueKey> = match task {
+            NameTask::RequestsOfWearer => self.live_of(name).filter_map(request).collect(),
+            _ => self.live_of_hat.get(name).into_iter().flatten().filter_map(request).collect(),
+        };
 
-    fn invalidate_request(&mut self, id: &Id) {
-        if let Some(binding) = self.bindings.get(id).filter(|binding| status_of(binding).phase == Phase::Pending) {
-            self.work.add_steps(queue_key(id, binding), &[Step::Admit]);
+        for key in keys {
+            self.work.add_steps(key, &[Step::Admit]);
         }
     }
 

@@ -5,15 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use hatrack_api::cluster_node::capacity;
 use hatrack_api::cluster_node::{
-    Class, ClusterNodeSpec, ClusterNodeStatus, Device, DeviceClass, HatAssignment, WornHat, WornState, condition, ready,
+    Class, ClusterNodeSpec, ClusterNodeStatus, Device, DeviceClass, GpuAllocator, HatAssignment, WornHat, WornState,
+    capacity, condition, ready,
 };
+use hatrack_api::resources::Resources;
 use hatrack_api::{ClusterNode, quantity};
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
 
 use super::id::Id;
+use super::room::{self, Room, Usage};
 use crate::lifecycle::condition_of;
 use crate::objects::name_of;
 use crate::periods::Periods;
@@ -86,8 +88,11 @@ pub struct NodeView {
     /// Whether `node` lacks values that cannot be read.
     pub(crate) is_unreadable: bool,
     first_seen: Duration,
-    /// The bindings that are worn here, with their devices.
-    bindings: BTreeMap<Id, Vec<String>>,
+    /// The bindings that are worn here.
+    bindings: BTreeMap<Id, Usage>,
+    /// Cores and memory for all runs, and what is left of them.
+    allocatable: Resources,
+    unallocated: Resources,
     /// Indexes of the free and usable devices, in the order of allocation.
     free: Vec<usize>,
     group: GroupKey,
@@ -113,6 +118,8 @@ impl NodeView {
             is_unreadable: false,
             first_seen: steady,
             bindings: BTreeMap::new(),
+            allocatable: Resources::default(),
+            unallocated: Resources::default(),
             free: vec![],
             group: GroupKey { node: signature, free: Arc::default() },
             node: Arc::new(node.clone()),
@@ -134,6 +141,7 @@ impl NodeView {
         view.update_worn();
         view.set_hats(hats.into());
         view.registered = true;
+        view.allocatable = room::allocatable(&view.node);
         view.update_devices(evaluator);
         let usable: BTreeSet<String> = view
             .devices()
@@ -242,9 +250,9 @@ impl NodeView {
         self.is_set_aside = is_set_aside;
     }
 
-    /// A binding is worn here, with these devices.
-    pub(super) fn add_binding(&mut self, binding: &Id, devices: Vec<String>) {
-        self.bindings.insert(binding.clone(), devices);
+    /// A binding is worn here.
+    pub(super) fn add_binding(&mut self, binding: &Id, usage: Usage) {
+        self.bindings.insert(binding.clone(), usage);
         self.update_free();
     }
 
@@ -286,22 +294,63 @@ impl NodeView {
         self
     }
 
-    /// Devices of worn bindings are held, and so are those in `status.hats` until the entry is removed.
+    /// What worn bindings have is held, and so is what is in `status.hats` until the entry is removed.
     fn update_free(&mut self) {
-        let assigned = self.hats.iter().flat_map(|hat| &hat.devices);
-        let mut held: Vec<&str> = self.bindings.values().flatten().chain(assigned).map(String::as_str).collect();
+        let worn = self.bindings.values().flat_map(|usage| &usage.devices);
+        let free = self.devices_except(worn.chain(self.hats.iter().flat_map(|hat| &hat.devices)));
+        let signatures = free.iter().map(|index| self.device_info[*index].signature).collect();
+        self.group = GroupKey { node: self.signature, free: signatures };
+        self.free = free;
+
+        let worn = self.bindings.values().filter_map(|usage| usage.resources);
+        let stopping = self.stopping().filter_map(|(_, hat)| hat.resources);
+        self.unallocated = worn.chain(stopping).fold(self.allocatable, Resources::minus);
+    }
+
+    /// Indexes of the devices that hats can get, without the held ones, in the order of allocation.
+    fn devices_except<'a>(&self, held: impl Iterator<Item = &'a String>) -> Vec<usize> {
+        let mut held: Vec<&str> = held.map(String::as_str).collect();
         held.sort_unstable();
-        let devices = self.devices();
+
         let is_free = |index: &usize| {
-            let device = &devices[*index];
+            let device = &self.devices()[*index];
             device.health.takes_new_hats()
                 && held.binary_search(&device.name.as_str()).is_err()
                 && !self.uses_device_plugin(device.class)
         };
-        let free: Vec<usize> = self.order.iter().copied().filter(is_free).collect();
-        let signatures = free.iter().map(|index| self.device_info[*index].signature).collect();
-        self.group = GroupKey { node: self.signature, free: signatures };
-        self.free = free;
+        self.order.iter().copied().filter(is_free).collect()
+    }
+
+    /// What is free now. Without `exclusive`, devices in use are included.
+    pub(crate) fn room(&self, exclusive: bool) -> Room<'_> {
+        Room { devices: self.available(exclusive), resources: self.unallocated }
+    }
+
+    /// What would be free if the node had only these hats.
+    pub(crate) fn room_beside<'a>(&self, hats: impl Iterator<Item = &'a Usage> + Clone) -> Room<'static> {
+        let devices = self.devices_except(hats.clone().flat_map(|usage| &usage.devices)).into();
+        let resources = hats.filter_map(|usage| usage.resources).fold(self.allocatable, Resources::minus);
+
+        Room { devices, resources }
+    }
+
+    /// What each hat takes that is worn here or stopping.
+    pub(crate) fn usages(&self, now: Timestamp) -> impl Iterator<Item = Cow<'_, Usage>> {
+        let stopping = self.stopping().map(move |(_, hat)| Cow::Owned(Usage::of_stopping(hat, now)));
+
+        self.bindings.values().map(Cow::Borrowed).chain(stopping)
+    }
+
+    /// The cores and memory that all runs on the node have together.
+    pub fn allocatable(&self) -> Resources {
+        self.allocatable
+    }
+
+    /// Whether the Node of Kubernetes starts pods. `None` until the operator has looked.
+    pub(crate) fn starts_pods(&self) -> Option<bool> {
+        let conditions = self.node.status.as_ref().and_then(|status| status.conditions.as_deref()).unwrap_or_default();
+
+        condition_of(conditions, condition::STARTS_PODS).map(|found| found.status == "True")
     }
 
     /// The ClusterNode with `status.hats`.
@@ -360,14 +409,25 @@ impl NodeView {
     /// Whether Kubernetes' device plugin allocates the devices of a class here, so that hats do not get them.
     pub(crate) fn uses_device_plugin(&self, class: DeviceClass) -> bool {
         let labels = self.node.metadata.labels.as_ref();
-        class == DeviceClass::Gpu
-            && labels.and_then(|labels| labels.get(GPU_ALLOCATOR_LABEL)).is_some_and(|allocator| allocator != "hats")
+        let label = || labels.and_then(|labels| labels.get(GPU_ALLOCATOR_LABEL));
+
+        class == DeviceClass::Gpu && (self.reports_device_plugin() || label().is_some_and(|name| name != "hats"))
+    }
+
+    /// Whether the machine itself says that pods get its GPUs.
+    pub(crate) fn reports_device_plugin(&self) -> bool {
+        let allocator = self.node.status.as_ref().and_then(|status| status.gpu_allocator);
+
+        allocator.is_some_and(|allocator| allocator != GpuAllocator::Hats)
+    }
+
+    pub(crate) fn is_cordoned(&self) -> bool {
+        self.node.spec.unschedulable == Some(true)
     }
 
     /// Whether the node takes no new hats in its present state, whatever its Lease says.
     pub(crate) fn is_closed(&self) -> bool {
-        let spec = &self.node.spec;
-        let is_barred = spec.revoked == Some(true) || spec.unschedulable == Some(true) || self.is_set_aside;
+        let is_barred = self.node.spec.revoked == Some(true) || self.is_cordoned() || self.is_set_aside;
         is_barred || self.is_unreadable || self.wears_unassigned() || self.is_full()
     }
 
@@ -420,9 +480,9 @@ impl NodeView {
         self.lease.as_ref().map(|lease| steady.saturating_sub(lease.renewed))
     }
 
-    /// Time since the last renewal, or since the node was first seen if it has no Lease.
-    pub(crate) fn silence_or_age(&self, steady: Duration) -> Duration {
-        self.silence(steady).unwrap_or_else(|| steady.saturating_sub(self.first_seen))
+    /// The time of the last renewal, or when the node was first seen if it has no Lease.
+    pub(crate) fn last_heard(&self) -> Duration {
+        self.lease.as_ref().map_or(self.first_seen, |lease| lease.renewed)
     }
 
     /// Whether the node renews its Lease. A Lease that the operator has just met counts as renewed, unless the ClusterNode says that the node was

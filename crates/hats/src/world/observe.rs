@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use hatrack_api::hat::VolumeStatus;
 use hatrack_api::hat_binding::HatBinding;
 use hatrack_api::{ClusterNode, Hat, HatPolicy, HatSwap, hat_policy};
 use k8s_openapi::api::coordination::v1::Lease;
@@ -49,6 +50,9 @@ impl World {
         let before = known.map(|known| created(&known.metadata));
         let has_same_quorum =
             known.is_some_and(|known| quorum::has_been_reached(known) == quorum::has_been_reached(&hat));
+        if known.is_some_and(|known| self.volume_of(known) != self.volume_of(&hat)) {
+            self.work.add_unschedulable();
+        }
         if !is_same {
             self.work.add_everything();
             match &hat.spec.requirements {
@@ -78,7 +82,7 @@ impl World {
         if news {
             let used_status = |policy: &HatPolicy| {
                 let status = policy.status.clone().unwrap_or_default();
-                (status.bootstrapped, status.new_hats, status.verdicts)
+                (status.bootstrapped, status.new_hats, status.verdicts, policy.sharing())
             };
             if known.is_none_or(|known| known.spec != policy.spec || used_status(known) != used_status(&policy)) {
                 self.work.add_everything();
@@ -101,6 +105,16 @@ impl World {
     pub fn observe_fence(&mut self, is_outdated: bool) -> bool {
         let news = std::mem::replace(&mut self.is_fence_outdated, is_outdated) != is_outdated;
         if news {
+            self.work.add_everything();
+        }
+        news
+    }
+
+    /// Sets where a claim in the namespace of runs can be mounted.
+    pub fn observe_volume(&mut self, volume: VolumeStatus) -> bool {
+        let news = self.volumes.get(volume.claim.as_str()).is_none_or(|known| **known != volume);
+        if news {
+            self.volumes.insert(volume.claim.as_str().into(), Arc::new(volume));
             self.work.add_everything();
         }
         news
@@ -159,6 +173,7 @@ impl World {
     pub fn set_aside(&mut self, uid: &str) {
         let id = Id::from(uid);
         self.invalidate_binding(&id);
+        self.invalidate_if_reserved(&id);
         self.set_aside.insert(id);
     }
 
@@ -167,8 +182,16 @@ impl World {
         let id = Id::from(uid);
         self.set_aside.remove(&id);
         self.invalidate_binding(&id);
+        self.invalidate_if_reserved(&id);
         self.invalidate_grants(&id);
         self.work.add_uid(UidTask::Remove, &id);
+    }
+
+    /// A reservation counts only while its binding is not set aside.
+    fn invalidate_if_reserved(&mut self, id: &Id) {
+        if self.reserved.contains(id) {
+            self.work.add_everything();
+        }
     }
 
     /// The API server rejects writes to a ClusterNode or its Lease. Until [`retry_node`](Self::retry_node) the node takes no new hats, keeps those

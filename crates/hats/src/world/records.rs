@@ -57,6 +57,7 @@ pub(crate) struct Records {
     by_name: OrdMap<RecordName, Arc<HatSwap>>,
     by_time: Timeline,
     recent: Recent,
+    /// Without holds, of which a sweep has thousands.
     of_wearer: OrdSet<(Name, Entry)>,
     of_hat: OrdMap<Name, Timeline>,
     /// By `resourceVersion`: the order in which the API server stored them. Records that were not read from an API server are not included.
@@ -158,7 +159,9 @@ impl Records {
         let hat = swap.spec.hat.as_str();
         let entry = (swap.spec.occurred_at.0, name.clone());
         self.recent.count += usize::from(entry.0 > self.recent.since);
-        self.of_wearer.insert((swap.spec.wearer.spiffe_id.as_str().into(), entry.clone()));
+        if swap.spec.event != SwapEvent::Throttled {
+            self.of_wearer.insert((swap.spec.wearer.spiffe_id.as_str().into(), entry.clone()));
+        }
         self.of_hat.entry(hat.into()).or_default().insert(entry.clone());
         self.tallies.entry(hat.into()).or_default().count(&swap.spec, 1);
         self.by_time.insert(entry);
@@ -292,8 +295,8 @@ impl Records {
         Some((name.number_of(binding)?, swap.as_ref()))
     }
 
-    /// Records of a wearer, the newest first.
-    pub fn of_wearer(&self, wearer: &str) -> impl Iterator<Item = &HatSwap> {
+    /// Transitions of a wearer, the newest first.
+    pub fn of_wearer(&self, wearer: &str) -> impl Iterator<Item = &HatSwap> + use<'_> {
         let wearer = Name::from(wearer);
         let at = |time: Timestamp| (wearer.clone(), (time, RecordName::FIRST));
 

@@ -35,7 +35,7 @@ pub(crate) enum Step {
     Admit,
 }
 
-/// Tasks for a node or a hat.
+/// Tasks for a node, a hat or a wearer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum NameTask {
     /// Fence a node if it has been silent for too long.
@@ -43,6 +43,10 @@ pub(crate) enum NameTask {
     /// Update `status.hats` of a node.
     Assign,
     HatStatus,
+    /// Consider all requests of a wearer.
+    RequestsOfWearer,
+    /// Consider all requests for a hat.
+    RequestsOfHat,
 }
 
 /// Tasks for the UID of a binding, which may have ended or be gone.
@@ -121,7 +125,7 @@ pub(crate) struct WorkQueue {
     /// The current item outside of a sweep.
     current: Option<WorkItem>,
     uids: [OrdMap<Id, Revision>; 3],
-    names: [OrdMap<Name, Revision>; 3],
+    names: [OrdMap<Name, Revision>; 5],
     unschedulable: Retry,
     unschedulable_since: Revision,
     timers: Timers,
@@ -177,6 +181,24 @@ impl WorkQueue {
             Some(known) => *known = self.revision,
             None => _ = queued.insert(name.into(), self.revision),
         }
+    }
+
+    pub fn has_name(&self, task: NameTask, name: &str) -> bool {
+        self.names[task as usize].contains_key(name)
+    }
+
+    /// Whether a sweep of [`Step::Admit`] is running.
+    pub fn is_admitting(&self) -> bool {
+        self.sweep.as_ref().is_some_and(|sweep| sweep.step == Step::Admit)
+    }
+
+    /// The bindings that the next sweep of [`Step::Admit`] would visit. Some may come twice. `unschedulable` are all unschedulable requests.
+    pub fn to_admit<'a>(&'a self, unschedulable: &'a OrdSet<QueueKey>) -> impl Iterator<Item = &'a QueueKey> {
+        let step = Step::Admit as usize;
+        let queued = self.bindings.iter().filter(move |(_, revisions)| revisions.0[step] > self.begun[step]);
+        let retried = unschedulable.iter().take_while(|key| self.unschedulable.has(key));
+
+        queued.map(|(key, _)| key).chain(retried)
     }
 
     /// Adds a task for a UID.

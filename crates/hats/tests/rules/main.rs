@@ -19,6 +19,8 @@ mod places;
 mod probation;
 mod reasons;
 mod record_cache;
+mod resources;
+mod sharing;
 mod stage;
 mod succession;
 mod throttles;

@@ -3,27 +3,23 @@
 use hatrack_api::hat_swap::SwapEvent;
 use hatrack_hats::explain::Unschedulable;
 use hatrack_hats::placement::per_node;
+use serde_json::json;
 
 use crate::stage::{Stage, gpus, one_gpu};
 
 #[test]
 fn each_request_of_one_decision_is_told_the_state_at_its_turn() {
     let mut stage = Stage::new();
-    for name in ["a", "b"] {
-        stage.node(name, gpus(&["24Gi"]));
-    }
+    stage.policy(json!({"sharing": "Oldest", "throttles": {"maxBindingsPerWearer": 5}}));
+    stage.node("a", gpus(&["24Gi", "24Gi"]));
     stage.hat("small", one_gpu("1Gi"));
-    stage.hat("large", one_gpu("80Gi"));
-    let requests = ["large", "small", "large", "small", "large"].map(|hat| stage.ask(hat, "ann"));
+    stage.hat("large", json!({"requirements": {"devices": [{"name": "gpu", "class": "gpu", "count": 2}]}}));
+    let requests = ["small", "large", "small", "large"].map(|hat| stage.ask(hat, "ann"));
     stage.settle();
     let records = requests.iter().flat_map(|uid| stage.swaps(uid)).map(|swap| swap.spec);
     let told: Vec<_> =
         records.filter(|record| record.event == SwapEvent::Throttled).filter_map(|record| record.message).collect();
-    let expected = [
-        "0/2 nodes: 2 gpus have 24Gi of memory (needs 80Gi)",
-        "0/2 nodes: 1 gpu has 24Gi of memory (needs 80Gi), 1 has every gpu in use",
-        "0/2 nodes: 2 have every gpu in use",
-    ];
+    let expected = ["0/1 nodes: 1 has 1 free gpu (needs 2)", "0/1 nodes: 1 has every gpu in use"];
     assert_eq!(told, expected);
 }
 

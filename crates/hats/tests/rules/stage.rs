@@ -126,7 +126,7 @@ impl Stage {
 
     pub fn renew(&mut self, name: &str) {
         let known = self.world.node(name).and_then(|node| node.lease.as_ref().map(|lease| lease.transitions));
-        let spec = json!({"renewTime": format!("2026-01-01T00:00:00.{:06}Z", self.now.steady.as_millis() % 1_000_000), "leaseTransitions": known.unwrap_or(0)});
+        let spec = json!({"renewTime": format!("{:.6}", self.now.wall), "leaseTransitions": known.unwrap_or(0)});
         let lease: Lease = serde_json::from_value(json!({"metadata": {"name": name}, "spec": spec})).unwrap();
         self.world.observe_lease(&lease, self.now.steady);
     }

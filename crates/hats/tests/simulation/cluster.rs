@@ -100,6 +100,8 @@ pub struct Cluster {
     pub latest: Timestamp,
     /// Whether there are no faults at present.
     pub calm: bool,
+    /// Checks a record before it is written.
+    on_record: fn(&Self, &HatSwap),
 }
 
 /// Hats that cover every rule.
@@ -131,9 +133,20 @@ fn catalogue() -> Vec<(&'static str, Value)> {
             "phones",
             json!({"authority": rules, "requirements": device("phone", 2), "throttles": {"warmupSeconds": 0, "cooldownSeconds": 0}}),
         ),
+        (
+            "wide",
+            json!({"authority": rules, "requirements": device("gpu", 2), "termSeconds": 3000, "throttles": {"warmupSeconds": 0, "cooldownSeconds": 0}, "run": sizes()}),
+        ),
         ("above", json!({"authority": rules, "supervises": ["below"], "throttles": {"warmupSeconds": 0}})),
         ("below", json!({"authority": rules, "throttles": {"warmupSeconds": 0}})),
     ]
+}
+
+/// The runs of a hat. A machine has room for two of the size `large`.
+pub fn sizes() -> Value {
+    let sizes = [("small", 4, "16Gi"), ("large", 15, "40Gi"), ("deep", 2, "70Gi")];
+
+    json!({"images": ["*"], "sizes": sizes.map(|(name, cpu, memory)| json!({"name": name, "cpu": cpu, "memory": memory}))})
 }
 
 /// `swapRetentionDays`, shorter than a run.
@@ -156,6 +169,16 @@ pub fn policy() -> HatPolicy {
 
 impl Cluster {
     pub fn new(now: Moment, rng: &mut Rng) -> Self {
+        let mut cluster = Self::of(now, policy(), catalogue(), invariants::on_record);
+        for index in 0..4 {
+            let gpus = rng.u32(0..3);
+            Machine::join(&mut cluster, &format!("node-{index}"), gpus, rng.u32(0..4));
+        }
+        cluster
+    }
+
+    /// A cluster with hats that are two days old, and no machines.
+    pub fn of(now: Moment, policy: HatPolicy, hats: Vec<(&str, Value)>, on_record: fn(&Self, &HatSwap)) -> Self {
         let mut cluster = Self {
             now,
             hats: BTreeMap::new(),
@@ -177,15 +200,13 @@ impl Cluster {
             asked: 0,
             latest: now.wall,
             calm: false,
+            on_record,
         };
-        cluster.put_policy(policy());
-        for (name, spec) in catalogue() {
+        cluster.put_policy(policy);
+        for (name, spec) in hats {
             let mut hat = Hat::new(name, serde_json::from_value(spec).unwrap());
             hat.metadata.creation_timestamp = Some(Time(now.wall - SignedDuration::from_hours(48)));
             cluster.put_hat(hat);
-        }
-        for index in 0..4 {
-            Machine::join(&mut cluster, &format!("node-{index}"), rng);
         }
         cluster
     }
@@ -272,7 +293,7 @@ impl Cluster {
         if self.swaps.contains_key(&name) {
             return Err(Refused::AlreadyExists);
         }
-        invariants::on_record(self, &swap);
+        (self.on_record)(self, &swap);
         self.worn_new.extend(invariants::new_hat(self, &swap.spec));
         if let (Some(outcome), Some(binding)) = (&swap.spec.outcome, &swap.spec.binding_ref) {
             self.recorded.insert(binding.uid.clone(), outcome.clone());

@@ -207,12 +207,36 @@ fn new_hats_are_few(cluster: &Cluster, record: &HatSwapSpec) {
     assert!(today <= 5, "too many new hats are worn within a day: {worn:?}");
 }
 
-/// Devices have no other holder, by the records and on the machine itself.
-fn place(cluster: &Cluster, uid: &str, hat: &Hat, outcome: &Outcome) {
+/// Cores and GiB of memory that a binding needs.
+pub fn size(binding: &HatBinding) -> (u32, u32) {
+    match binding.spec.run.as_ref().map(|run| run.size.as_str()) {
+        None => (0, 0),
+        Some("small") => (4, 16),
+        Some("large") => (15, 40),
+        Some(_) => (2, 70),
+    }
+}
+
+/// Whether a machine has the cores and the memory for one more binding. Runs that are stopping count.
+pub fn has_room(cluster: &Cluster, node: &str, binding: &HatBinding) -> bool {
+    let recorded = cluster.recorded.iter().filter(|(_, known)| known.node_name.as_deref() == Some(node));
+    let uids: BTreeSet<&String> = recorded.map(|(uid, _)| uid).chain(cluster.machines[node].running.keys()).collect();
+
+    let all = cluster.bindings.values().chain(&cluster.removed);
+    let others = all.filter(|other| other.metadata.uid != binding.metadata.uid);
+    let others = others.filter(|other| uids.contains(other.metadata.uid.as_ref().unwrap()));
+    let (cores, memory) = others.map(size).fold(size(binding), |sum, one| (sum.0 + one.0, sum.1 + one.1));
+
+    cores < 32 && memory < 128
+}
+
+/// Devices have no other holder, by the records and on the machine itself, and runs fit into the machine.
+pub fn place(cluster: &Cluster, uid: &str, hat: &Hat, outcome: &Outcome) {
     if hat.spec.requirements.is_none() {
         return;
     }
     let Some(node) = &outcome.node_name else { panic!("a hat with requirements goes on without a node") };
+    assert!(has_room(cluster, node, &cluster.bindings[uid]), "the runs on {node} exceed its cores or its memory");
     for (other, known) in cluster.recorded.iter().filter(|(other, known)| *other != uid && worn(known.phase)) {
         let both = known.node_name.as_ref() == Some(node)
             && known.devices.iter().any(|device| outcome.devices.contains(device));

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use fastrand::Rng;
-use hatrack_api::ClusterNode;
 use hatrack_api::cluster_node::{Device, HatAssignment, WornHat, WornState};
 use hatrack_hats::{Moment, Uid};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, Time};
@@ -28,18 +27,20 @@ pub struct Machine {
 }
 
 impl Machine {
-    pub fn join(cluster: &mut Cluster, name: &str, rng: &mut Rng) {
+    pub fn join(cluster: &mut Cluster, name: &str, gpus: u32, phones: u32) {
         let device = |class: &str, index: u32| -> Device {
             let model = if class == "gpu" { "L4" } else { "SM-F721U" };
             let value = json!({"name": format!("{class}-{index}"), "class": class, "attributes": {"model": {"string": model}},
                 "capacity": {"memory": {"value": "8Gi"}}, "health": {"state": "Ready", "reason": "Fine"}});
             serde_json::from_value(value).unwrap()
         };
-        let gpus = (0..rng.u32(0..3)).map(|index| device("gpu", index));
-        let phones = (0..rng.u32(0..4)).map(|index| device("phone", index));
+        let gpus = (0..gpus).map(|index| device("gpu", index));
+        let phones = (0..phones).map(|index| device("phone", index));
         let devices: Vec<Device> = gpus.chain(phones).collect();
-        let spec = serde_json::from_value(json!({"class": "worker"})).unwrap();
-        cluster.put_node(ClusterNode::new(name, spec));
+        let system =
+            json!({"architecture": "x86_64", "kernelVersion": "6.12", "memory": "128Gi", "cpu": {"threads": 32}});
+        let node = json!({"metadata": {"name": name}, "spec": {"class": "worker"}, "status": {"system": system, "runs": true}});
+        cluster.put_node(serde_json::from_value(node).unwrap());
         let machine = Self {
             alive: true,
             connected: true,

@@ -4,6 +4,8 @@
 //! `invariants.rs` checks the state of the API server and of the machines without using the rules' code: records and statuses at each write, running
 //! hats after each step, and the results of decisions whenever the operator is up to date.
 //!
+//! `rack.rs` is a second simulation, of a busy rack whose machines do not fail, for the promises of fair sharing.
+//!
 //! `HATRACK_SEED=17 cargo test --workspace --test simulation` replays one seed. `HATRACK_SEEDS=1000` runs more of them.
 
 #![allow(
@@ -20,6 +22,7 @@ mod invariants;
 mod machines;
 mod operator;
 mod people;
+mod rack;
 
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -121,27 +124,34 @@ impl Simulation {
 
 /// The reasons of all records, or the message of the violated invariant.
 fn reasons(seed: u64, rules: Rules) -> Result<BTreeSet<String>, String> {
-    let outcome = catch_unwind(AssertUnwindSafe(|| {
+    violation(|| {
         let mut simulation = Simulation::new(seed, rules);
         simulation.run();
         simulation.cluster.history.into_iter().filter_map(|swap| swap.spec.reason).collect()
-    }));
-    outcome.map_err(|panic| {
+    })
+}
+
+/// The result of a simulation, or the message of the violated invariant.
+fn violation<T>(simulate: impl FnOnce() -> T) -> Result<T, String> {
+    catch_unwind(AssertUnwindSafe(simulate)).map_err(|panic| {
         let text = panic.downcast_ref::<String>().cloned();
         text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned())).unwrap_or_default()
     })
 }
 
-fn number(name: &str) -> Option<u64> {
-    std::env::var(name).ok().map(|text| text.parse().unwrap())
+/// The seeds that the environment asks for, or so many.
+fn seeds(default: u64) -> std::ops::Range<u64> {
+    let number = |name: &str| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
+
+    match number("HATRACK_SEED") {
+        Some(seed) => seed..seed + 1,
+        None => 0..number("HATRACK_SEEDS").unwrap_or(default),
+    }
 }
 
 #[test]
 fn no_invariant_is_violated_and_every_cause_occurs() {
-    let seeds = match number("HATRACK_SEED") {
-        Some(seed) => seed..seed + 1,
-        None => 0..number("HATRACK_SEEDS").unwrap_or(DEFAULT_SEEDS),
-    };
+    let seeds = seeds(DEFAULT_SEEDS);
     let mut met = BTreeSet::new();
     for seed in seeds.clone() {
         match reasons(seed, Rules::default()) {

@@ -66,6 +66,15 @@ impl Operator {
         is_all
     }
 
+    /// Takes all renewals of Leases, so that no machine looks silent.
+    pub fn hear_leases(&mut self, cluster: &Cluster) {
+        let Some(world) = &mut self.world else { return };
+
+        for lease in cluster.leases.values() {
+            world.observe_lease(lease, cluster.now.steady);
+        }
+    }
+
     /// Retries the nodes that were set aside.
     pub fn retry(&mut self) {
         let Some(world) = &mut self.world else { return };

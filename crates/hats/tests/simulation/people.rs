@@ -2,6 +2,7 @@
 
 use fastrand::Rng;
 use hatrack_api::hat_binding::FINALIZER;
+use hatrack_api::hat_policy::Sharing;
 use hatrack_api::{Hat, HatBinding};
 use hatrack_hats::Uid;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -13,7 +14,7 @@ const WEARERS: u32 = 6;
 const MOST_BINDINGS: usize = 40;
 
 pub fn act(cluster: &mut Cluster, rng: &mut Rng) {
-    match rng.u32(0..114) {
+    match rng.u32(0..122) {
         0..30 => {
             for _ in 0..rng.u32(1..5) {
                 ask(cluster, rng);
@@ -36,6 +37,8 @@ pub fn act(cluster: &mut Cluster, rng: &mut Rng) {
             rng.choice([Ceiling::None, Ceiling::MissingUmwelt, Ceiling::Prefix("p"), Ceiling::Prefix("g")]).unwrap(),
         ),
         104..108 => list_the_person(cluster, rng),
+        108..114 => ask_for(cluster, rng, "wide"),
+        114..116 => change_the_sharing(cluster, rng),
         _ => replace_new_hats(cluster, rng),
     }
 }
@@ -68,7 +71,12 @@ fn ask_for(cluster: &mut Cluster, rng: &mut Rng, hat: &str) {
         "w4" => json!({"spiffeID": PERSON}),
         _ => json!({"spiffeID": spiffe(&name), "serviceAccountRef": {"name": account, "namespace": "default"}}),
     };
-    let spec = json!({"hat": hat, "wearer": wearer});
+    let mut spec = json!({"hat": hat, "wearer": wearer});
+    if hat == "wide" {
+        spec["devices"] = json!([{"name": "gpu", "count": rng.u32(1..3)}]);
+        spec["termSeconds"] = json!(rng.bool().then(|| rng.u32(1..3000)));
+        spec["run"] = json!({"image": "a", "size": rng.choice(["small", "large", "deep"]), "command": ["a"]});
+    }
     let mut binding = HatBinding::new(&uid, serde_json::from_value(spec).unwrap());
     binding.spec.node_name = cluster.asked.is_multiple_of(5).then(|| format!("node-{}", cluster.asked % 4));
     binding.metadata.namespace = Some("default".to_owned());
@@ -109,6 +117,13 @@ fn list_the_person(cluster: &mut Cluster, rng: &mut Rng) {
         serde_json::from_value(json!({"user": user, "spiffeID": spiffe_id, "grantAuthority": flag})).unwrap()
     };
     policy.spec.identities = vec![entry("pat"), entry("sso:pat")];
+    cluster.put_policy(policy);
+}
+
+fn change_the_sharing(cluster: &mut Cluster, rng: &mut Rng) {
+    let Some(mut policy) = cluster.policy.clone() else { return };
+
+    policy.spec.sharing = rng.choice([None, Some(Sharing::Fair), Some(Sharing::Oldest)]).unwrap();
     cluster.put_policy(policy);
 }
 

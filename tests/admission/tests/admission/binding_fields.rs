@@ -19,8 +19,12 @@ async fn node_devices_and_key_are_immutable_but_released_programs_can_co_sign_an
     bob.may("supervise", &hat).await;
     let verdict = json!({"by": bob.spiffe_id, "action": "Revoke", "at": "2026-01-01T00:00:00Z"});
     let phones = |count: i64| json!([{"name": "phones", "count": count}]);
-    let fields =
-        [("nodeName", json!("a"), json!("b")), ("devices", phones(1), phones(2)), ("tunnelKey", key("A"), key("B"))];
+    let fields = [
+        ("nodeName", json!("a"), json!("b")),
+        ("devices", phones(1), phones(2)),
+        ("termSeconds", json!(60), json!(61)),
+        ("tunnelKey", key("A"), key("B")),
+    ];
     for (field, first, other) in fields {
         let immutable = format!("spec.{field} is immutable");
         for entry in [json!({"cosignedBy": [{"spiffeID": bob.spiffe_id}]}), json!({"verdicts": [verdict]})] {

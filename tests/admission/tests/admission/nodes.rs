@@ -97,6 +97,8 @@ async fn spec_is_a_persons() {
         println!("{change}");
         node.merge(json!({"spec": change})).await.is_forbidden(spec);
     }
+    node.merge(json!({"spec": {"reserved": {"cpu": 0}}})).await.is_forbidden("a node may not set spec.reserved");
+    node.as_admin(json!({"spec": {"reserved": {"cpu": 2, "memory": "4Gi"}}})).await;
     node.merge(json!({"spec": {"class": "gpu-worker"}})).await.is_allowed();
 }
 
@@ -157,9 +159,11 @@ async fn hats_and_readiness_are_the_operators() {
     node.merge_status(json!({"summary": {"hats": "executor"}})).await.is_forbidden("may not write status.summary.hats");
     let report = json!({"mesh": {"heardAt": "2026-01-01T00:00:00Z", "periodSeconds": 1800}});
     node.merge_status(report.clone()).await.is_forbidden("may not write status.mesh");
-    for kind in ["Ready", "IdentityConflict"] {
+    for kind in ["Ready", "IdentityConflict", "StartsPods"] {
         let status = json!({"conditions": [condition(kind, "True")]});
-        node.merge_status(status).await.is_forbidden("may not write the conditions Ready and IdentityConflict");
+        node.merge_status(status)
+            .await
+            .is_forbidden("may not write the conditions Ready, IdentityConflict and StartsPods");
     }
     node.status_as_operator(
         json!({"hats": [hat], "mesh": report["mesh"], "conditions": [condition("Ready", "False")]}),
@@ -170,7 +174,9 @@ async fn hats_and_readiness_are_the_operators() {
     node.merge_status(json!({"hats": null})).await.is_forbidden("may not change its own hats");
     for conditions in [json!([]), json!([condition("Ready", "True")]), json!([condition("AsExpected", "True")])] {
         let status = json!({"conditions": conditions});
-        node.merge_status(status).await.is_forbidden("may not write the conditions Ready and IdentityConflict");
+        node.merge_status(status)
+            .await
+            .is_forbidden("may not write the conditions Ready, IdentityConflict and StartsPods");
     }
     let own = json!({"conditions": [condition("Ready", "False"), condition("AsExpected", "True")]});
     node.merge_status(own).await.is_allowed();

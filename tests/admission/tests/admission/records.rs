@@ -132,8 +132,12 @@ async fn hats_and_readiness_of_a_node_are_not_a_persons() {
             json!({"mesh": {"heardAt": "2026-01-01T00:00:00Z", "periodSeconds": 1800}}),
             "only the operator may write status.mesh",
         ),
-        (condition("Ready"), "only the operator may write the conditions Ready and IdentityConflict"),
-        (condition("IdentityConflict"), "only the operator may write the conditions Ready and IdentityConflict"),
+        (condition("Ready"), "only the operator may write the conditions Ready, IdentityConflict and StartsPods"),
+        (condition("StartsPods"), "only the operator may write the conditions Ready, IdentityConflict and StartsPods"),
+        (
+            condition("IdentityConflict"),
+            "only the operator may write the conditions Ready, IdentityConflict and StartsPods",
+        ),
     ] {
         for other in [&person, &Caller::administrator(&plane).await] {
             other.merge_status(&node, status.clone()).await.is_forbidden(refused);

@@ -34,10 +34,33 @@ pub async fn run_waits_for_the_node_of_its_hat(lab: &mut Lab) {
         "status": {"capacity": room, "allocatable": room, "conditions": [{"type": "Ready", "status": "True"}]}}));
     lab.until("admin", "kubectl get node other -o 'jsonpath={.spec.taints}'", str::is_empty).await;
     lab.admin("kubectl cordon node-1");
+    lab.until("ada", "hatrack nodes -o wide", |nodes| nodes.contains("its Kubernetes Node is cordoned")).await;
     let run = lab.begin("ada", "nvidia --no-files -- echo up");
+    run.program.says("0/1 nodes: 1 cannot start pods").await;
+
+    // A cordon between the admission and the pod is left to kube-scheduler.
+    lab.controller = None;
+    lab.admin("kubectl uncordon node-1");
+    run.program.says("nvidia is worn").await;
+    lab.admin("kubectl cordon node-1");
+    lab.start_controller();
     run.program.says("0/2 nodes").await;
     lab.admin("kubectl uncordon node-1; kubectl delete node other");
     run.ends(&[0], "ended with 0").await;
+}
+
+pub async fn run_is_told_when_it_starts_or_that_it_never_does(lab: &mut Lab) {
+    for options in ["", "--detach"] {
+        let line = format!("hatrack run nvidia --no-files --size huge {options} -- true");
+        lab.expect("ada", &line, 1, &["start of nvidia: never, because the run needs 4096 cores"]);
+    }
+
+    let first = lab.up("ada", &format!("nvidia --for 20m -- {WAITS}")).await;
+    let next = next_wearer(lab).await;
+    next.program.says("start of nvidia: about ").await;
+    first.program.signal(Signal::SIGINT);
+    first.ends(&[130], "interrupted").await;
+    next.ends(&[0], "ended with 0").await;
 }
 
 /// A request for the NVIDIA GPU that waits.

@@ -26,6 +26,7 @@ fn main() -> ExitCode {
         usage::wearer_and_controller_get_no_more_than_the_hat_grants,
         devices::container_has_its_own_devices_and_no_others,
         devices::run_waits_for_the_node_of_its_hat,
+        devices::run_is_told_when_it_starts_or_that_it_never_does,
         devices::next_wearer_waits_until_the_last_is_dead,
         devices::killed_plugin_keeps_its_hold_and_the_next_stops_what_is_due,
         devices::force_deleted_pod_keeps_its_devices_until_it_is_dead,

@@ -24,6 +24,7 @@ pub const TIMING: Timing = Timing {
     settle: Duration::from_secs(30),
     pause: Duration::from_secs(10),
     rebuild: Duration::from_mins(3),
+    runs: Some(Duration::from_hours(1)),
 };
 const BOOT: Duration = Duration::from_secs(8);
 const OPERATION: Duration = Duration::from_secs(20);
@@ -74,12 +75,14 @@ pub struct Computer {
     pub flaw: Option<Flaw>,
     pub is_cordoned: bool,
     is_server: bool,
-    is_drained: bool,
+    pub is_drained: bool,
     is_founder: bool,
     /// Whether it has a replica of the one volume.
     pub stores: bool,
     pub rebuilt_at: Instant,
     pub snapshots: Vec<String>,
+    /// When its run ends.
+    pub run_ends: Instant,
     /// What its new system has.
     new: System,
     /// When it last applied its charts to the cluster.
@@ -173,6 +176,7 @@ impl World {
             stores: false,
             rebuilt_at: Instant::now(),
             snapshots: Vec::new(),
+            run_ends: Instant::now(),
             new: systems[&host.name].clone(),
             applied_at: Instant::now(),
             idle_at: Instant::now(),
@@ -341,13 +345,16 @@ impl World {
         let renews = computer.is_up() && !computer.shows(Flaw::SilentLease) && !is_cut_off;
         let second = if computer.shows(Flaw::DegradesDevice) { HealthState::Degraded } else { HealthState::Ready };
         let gpus = [("gpu-0".into(), HealthState::Degraded), ("gpu-1".into(), second)];
+        let service =
+            Hat { binding: "1".into(), name: "trainer".into(), runs: !computer.shows(Flaw::LosesHat), run_ends: None };
+        let run = Hat { binding: "2".into(), run_ends: Some(Timestamp::UNIX_EPOCH), ..service.clone() };
         Member {
             is_ready: !computer.shows(Flaw::NotReady),
             is_control_plane: computer.is_server,
             boot: Some(computer.machine.boot.clone()).filter(|_| !computer.shows(Flaw::NeverRegisters)),
             renewed: Timestamp::from_second(self.calls.get().try_into().unwrap()).ok().filter(|_| renews),
             devices: gpus.into_iter().skip(computer.shows(Flaw::LosesDevice).into()).collect(),
-            hats: vec![Hat { binding: "1".into(), name: "trainer".into(), runs: !computer.shows(Flaw::LosesHat) }],
+            hats: [service].into_iter().chain((Instant::now() < computer.run_ends).then_some(run)).collect(),
             kubelet: Some(!computer.shows(Flaw::NoKubelet)),
             ..Member::default()
         }

@@ -1,0 +1,128 @@
+//! When terms will have freed enough of a node for a request, and who may use the node until then.
+
+use std::borrow::Cow;
+
+use hatrack_api::hat_binding::Reservation;
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+use super::demand::{Demand, Offer, unavailable};
+use crate::explain::{Lack, Misfit};
+use crate::moment::Moment;
+use crate::objects::{name_of, status_of};
+use crate::types::{Rule, SharingRule};
+use crate::world::room::{Room, Usage};
+use crate::world::{Id, NodeView, World};
+
+/// What a request would get on a node now without delaying a reservation, or why it does not fit.
+pub(super) fn check(world: &World, demand: &Demand<'_>, node: &NodeView) -> Result<Offer, Misfit> {
+    if let Some(misfit) = unavailable(node, demand.id, demand.now.steady) {
+        return Err(misfit);
+    }
+
+    let mut room = node.room(world.rules.has(Rule::Exclusive));
+    let offer = demand.offer(world, node, &room)?;
+    let delayed = |offer: &Offer| delayed(world, node, demand.id, &demand.usage(offer.devices.clone()), demand.now);
+    let Some((other, at)) = delayed(&offer) else { return Ok(offer) };
+
+    // The best devices may be those that the other request needs, while there are some that it does not.
+    let needed = other.offer(world, node, &room_at(node, at, None, demand.now)).map(|offer| offer.devices);
+    let needed = needed.unwrap_or_default();
+    room.devices.to_mut().retain(|index| !needed.contains(&node.devices()[*index].name));
+
+    let spare = demand.offer(world, node, &room).ok().filter(|offer| delayed(offer).is_none());
+    spare.ok_or_else(|| Lack::Reservation.into())
+}
+
+/// Whether the binding `id` can take this of a node: it ends before each reservation there, or leaves enough.
+pub(crate) fn delays_nobody(world: &World, node: &NodeView, id: &Id, usage: &Usage, now: Moment) -> bool {
+    delayed(world, node, id, usage, now).is_none()
+}
+
+/// A request with a reservation that would not start in time, and that time.
+fn delayed<'a>(
+    world: &'a World,
+    node: &NodeView,
+    id: &Id,
+    usage: &Usage,
+    now: Moment,
+) -> Option<(Demand<'a>, Timestamp)> {
+    if !world.rules.shares_by(SharingRule::Backfill) {
+        return None;
+    }
+
+    reserved_on(world, node, id, now).find(|(other, at)| {
+        usage.ends.is_none_or(|ends| ends > *at)
+            && other.is_delayed_by(world, node, usage)
+            && other.offer(world, node, &room_at(node, *at, Some(usage), now)).is_err()
+    })
+}
+
+/// The requests for which a node is reserved, except `id`, each with the time from which it needs the node.
+fn reserved_on<'a>(
+    world: &'a World,
+    node: &NodeView,
+    id: &Id,
+    now: Moment,
+) -> impl Iterator<Item = (Demand<'a>, Timestamp)> {
+    let name = name_of(&node.node.metadata);
+    let here =
+        world.reservations().filter(move |(other, _, reservation)| *other != id && reservation.node_name == name);
+
+    here.filter_map(move |(other, binding, reservation)| {
+        let demand = Demand::of(world, other, binding, now).ok()??;
+        Some((demand, reservation.starts_by.0.max(now.wall)))
+    })
+}
+
+/// What is free on a node at a time, if each hat ends with its term, and one more stays.
+fn room_at(node: &NodeView, time: Timestamp, more: Option<&Usage>, now: Moment) -> Room<'static> {
+    let staying: Vec<_> = node.usages(now.wall).filter(|usage| usage.ends.is_none_or(|ends| ends > time)).collect();
+
+    node.room_beside(staying.iter().map(Cow::as_ref).chain(more))
+}
+
+/// The reservation that a request should have: the one that it has, unless another is earlier or it cannot be kept. `None` if no end of a term
+/// makes room.
+pub(crate) fn best_reservation(world: &World, demand: &Demand<'_>) -> Option<Reservation> {
+    let kept = status_of(demand.binding).reservation.as_ref().filter(|known| {
+        let latest = known.starts_by.0.max(demand.now.wall);
+        let node = world.node(&known.node_name).filter(|node| node.is_registered());
+        node.is_some_and(|node| earliest_on(world, demand, node, latest).is_some())
+    });
+
+    let mut best: Option<(Timestamp, u128, &str)> = None;
+    for (name, node) in demand.nodes(world) {
+        let latest = best.map(|(at, ..)| at).or(kept.map(|kept| kept.starts_by.0)).unwrap_or(Timestamp::MAX);
+        let found = earliest_on(world, demand, node, latest).map(|(at, offer)| (at, offer.score.size, name));
+        best = best.into_iter().chain(found).min();
+    }
+
+    let earlier = best.filter(|(at, ..)| kept.is_none_or(|kept| *at < kept.starts_by.0));
+    earlier.map(|(at, _, name)| Reservation::new(name.to_owned(), Time(at))).or_else(|| kept.cloned())
+}
+
+/// The first time up to `latest` at which a node has room for a request. Two requests that compete never reserve one node.
+fn earliest_on(world: &World, demand: &Demand<'_>, node: &NodeView, latest: Timestamp) -> Option<(Timestamp, Offer)> {
+    let now = demand.now;
+    let wanted = demand.requirements.count();
+    if node.devices().len() < wanted
+        || unavailable(node, demand.id, now.steady).is_some()
+        || reserved_on(world, node, demand.id, now).any(|(other, _)| other.competes_with(demand))
+    {
+        return None;
+    }
+
+    let ends = node.usages(now.wall).filter_map(|usage| Some((usage.ends?.max(now.wall), usage.devices.len())));
+    let mut ends: Vec<(Timestamp, usize)> = ends.chain([(now.wall, 0)]).filter(|(at, _)| *at <= latest).collect();
+    ends.sort_unstable();
+
+    let mut free = node.available(true).len();
+    ends.chunk_by(|one, other| one.0 == other.0).find_map(|together| {
+        let at = together.first()?.0;
+        free += together.iter().map(|(_, devices)| devices).sum::<usize>();
+
+        let offer = (free >= wanted).then(|| demand.offer(world, node, &room_at(node, at, None, now)));
+        Some((at, offer?.ok()?))
+    })
+}

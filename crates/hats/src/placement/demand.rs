@@ -1,0 +1,182 @@
+//! All that one request asks of a node, and whether a node has it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hatrack_api::HatBinding;
+use hatrack_api::resources::Resources;
+use jiff::Timestamp;
+
+use super::fit::{Fit, HatRequirements, Score, fit};
+use super::needs::{granted_size, term};
+use super::volume::Volume;
+use crate::explain::{Lack, Misfit};
+use crate::moment::{Moment, seconds_after};
+use crate::objects::status_of;
+use crate::types::{Rule, SharingRule};
+use crate::world::room::{Room, Usage};
+use crate::world::{Id, NodeView, World};
+
+/// A request that needs a node.
+#[derive(Clone)]
+pub(crate) struct Demand<'a> {
+    pub id: &'a Id,
+    pub binding: &'a HatBinding,
+    pub requirements: Arc<HatRequirements>,
+    pub run: Option<RunDemand>,
+    /// The end of its term if it started now; `None` if that is unlimited.
+    pub ends: Option<Timestamp>,
+    pub now: Moment,
+}
+
+/// What a run needs beside its devices.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct RunDemand {
+    pub resources: Resources,
+    pub volume: Option<Volume>,
+}
+
+/// The devices that a request would get on a node.
+pub(crate) struct Offer {
+    pub score: Score,
+    pub devices: Vec<String>,
+}
+
+impl<'a> Demand<'a> {
+    /// `None` if the request needs no node. Fails if it asks for more than its hat grants.
+    pub fn of(world: &World, id: &'a Id, binding: &'a HatBinding, now: Moment) -> Result<Option<Self>, String> {
+        let spec = &binding.spec;
+        let Some(hat) = world.hat(&spec.hat) else { return Ok(None) };
+        let size = granted_size(&hat.spec, spec)?;
+        let Some(requirements) = world.requirements_of(&spec.hat) else { return Ok(None) };
+
+        // A hat that moves keeps its term.
+        let status = status_of(binding);
+        let ends = match status.bound_at {
+            Some(_) => status.expires_at.as_ref().map(|ends| ends.0),
+            None => term(&hat.spec, spec).map(|seconds| seconds_after(now.whole_second().wall, seconds)),
+        };
+
+        let requirements = requirements.of_request(&world.evaluator, spec);
+        let run = size.map(|size| RunDemand { resources: size.resources(), volume: Volume::of(world, hat, id) });
+        Ok(Some(Self { id, binding, requirements, run, ends, now }))
+    }
+
+    pub fn resources(&self) -> Option<Resources> {
+        self.run.as_ref().map(|run| run.resources)
+    }
+
+    /// The nodes that the request may get, by name.
+    pub fn nodes<'w>(&self, world: &'w World) -> impl Iterator<Item = (&'w str, &'w NodeView)> + use<'a, 'w> {
+        let named = self.binding.spec.node_name.as_deref();
+
+        world.nodes().filter(move |(name, node)| node.is_registered() && named.is_none_or(|named| named == *name))
+    }
+
+    /// What the request would take with these devices.
+    pub fn usage(&self, devices: Vec<String>) -> Usage {
+        Usage { devices, resources: self.resources(), ends: self.ends }
+    }
+
+    /// Whether two requests could need the same part of a node.
+    pub fn competes_with(&self, other: &Demand<'_>) -> bool {
+        let mut classes = self.requirements.spec().devices.iter().map(|request| request.class);
+
+        (self.run.is_some() && other.run.is_some()) || classes.any(|class| other.requirements.requests(class))
+    }
+
+    /// Whether a hat takes something of a node that this request could use there.
+    pub fn is_delayed_by(&self, world: &World, node: &NodeView, usage: &Usage) -> bool {
+        let mut taken = node.devices().iter().filter(|device| usage.devices.contains(&device.name));
+        let competes = (self.run.is_some() && usage.resources.is_some())
+            || taken.any(|device| self.requirements.requests(device.class));
+        let is_allowed = self.binding.spec.node_name.as_ref().is_none_or(|named| *named == node.name());
+
+        competes && is_allowed && self.offer(world, node, &node.room_beside(std::iter::empty())).is_ok()
+    }
+
+    /// Whether a node could take the request now if it had the devices, whatever is reserved.
+    pub fn is_open(&self, world: &World, node: &NodeView) -> bool {
+        unavailable(node, self.id, self.now.steady).is_none()
+            && self.lasting_lack(world, node).is_none()
+            && self.present_lack(world, node, node.room(true).resources).is_none()
+    }
+
+    /// What the request would get of some room on a node, or why that is not enough.
+    pub fn offer(&self, world: &World, node: &NodeView, room: &Room<'_>) -> Result<Offer, Misfit> {
+        let fit = match fit(&world.evaluator, node, self.requirements.spec(), &room.devices) {
+            Err(misfit) if !misfit.is_about_holders() => return Err(misfit),
+            fit => fit,
+        };
+        if let Some(lack) = self.lasting_lack(world, node) {
+            return Err(lack.into());
+        }
+
+        let fit = fit?;
+        match self.present_lack(world, node, room.resources) {
+            Some(lack) => Err(lack.into()),
+            None => Ok(Offer { score: fit.score, devices: fit.devices(node, &room.devices) }),
+        }
+    }
+
+    /// How the free devices of a node meet the requirements, from the cache where possible.
+    pub fn fit(&self, world: &World, node: &NodeView) -> Result<Arc<Fit>, Misfit> {
+        let exclusive = world.rules.has(Rule::Exclusive);
+        if exclusive && self.requirements.is_by_group() {
+            return self.requirements.fit(&world.evaluator, node);
+        }
+
+        fit(&world.evaluator, node, self.requirements.spec(), &node.available(exclusive)).map(Arc::new)
+    }
+
+    /// What a node lacks for the run even if it is idle.
+    pub fn lasting_lack(&self, world: &World, node: &NodeView) -> Option<Lack> {
+        let run = self.run.as_ref()?;
+        let left = node.allocatable().minus(run.resources);
+        let counts = world.rules.shares_by(SharingRule::Resources);
+
+        if counts && left.millicores < 0 {
+            Some(Lack::Cores)
+        } else if counts && left.memory_bytes < 0 {
+            Some(Lack::Memory)
+        } else {
+            run.volume.as_ref()?.lasting_lack(node)
+        }
+    }
+
+    /// What a node with these free resources lacks for the run at present.
+    fn present_lack(&self, world: &World, node: &NodeView, free: Resources) -> Option<Lack> {
+        let run = self.run.as_ref()?;
+        let left = free.minus(run.resources);
+        let counts = world.rules.shares_by(SharingRule::Resources);
+
+        if world.rules.shares_by(SharingRule::Pods) && !node.starts_pods().unwrap_or(!world.awaits_pod_conditions) {
+            Some(Lack::Pods)
+        } else if run.volume.as_ref().is_some_and(|volume| volume.is_held_elsewhere(node)) {
+            Some(Lack::FreeVolume)
+        } else if counts && left.millicores < 0 {
+            Some(Lack::FreeCores)
+        } else {
+            (counts && left.memory_bytes < 0).then_some(Lack::FreeMemory)
+        }
+    }
+}
+
+/// Why a node takes no hat at all, or not this binding again.
+pub(super) fn unavailable(node: &NodeView, binding: &Id, steady: Duration) -> Option<Misfit> {
+    if node.node.spec.revoked == Some(true) {
+        Some(Misfit::Revoked)
+    } else if node.is_cordoned() {
+        Some(Misfit::Cordoned)
+    } else if node.is_set_aside() {
+        Some(Misfit::SetAside)
+    } else if !node.is_ready(steady) || node.is_unreadable {
+        Some(Misfit::NotReady)
+    } else if node.wears_unassigned() || node.lists(binding) {
+        Some(Misfit::Stopping)
+    } else if node.is_full() {
+        Some(Misfit::Full)
+    } else {
+        None
+    }
+}

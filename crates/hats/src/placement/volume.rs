@@ -1,0 +1,52 @@
+//! The nodes on which a run can mount the volume of its hat.
+
+use hatrack_api::Hat;
+use hatrack_api::hat::VolumeStatus;
+
+use crate::explain::Lack;
+use crate::objects::name_of;
+use crate::types::SharingRule;
+use crate::world::{Id, NodeView, World};
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Volume {
+    status: VolumeStatus,
+    /// The node that has it or is about to, if only one can at a time.
+    holder: Option<String>,
+}
+
+impl Volume {
+    /// The volume of a hat as one request finds it. `None` if there is none, or nothing is known about it.
+    pub fn of(world: &World, hat: &Hat, request: &Id) -> Option<Self> {
+        let status = world.volume_of(hat).filter(|_| world.rules.shares_by(SharingRule::Volumes))?;
+        let holder = status.exclusive.then(|| holder(world, &status.claim, request)).flatten();
+
+        Some(Self { status: status.clone(), holder: holder.map(str::to_owned) })
+    }
+
+    pub fn lasting_lack(&self, node: &NodeView) -> Option<Lack> {
+        let name = name_of(&node.node.metadata);
+        let is_elsewhere = self.status.nodes.as_ref().is_some_and(|nodes| !nodes.iter().any(|node| node == name));
+
+        if self.status.missing { Some(Lack::Claim) } else { is_elsewhere.then_some(Lack::Volume) }
+    }
+
+    pub fn is_held_elsewhere(&self, node: &NodeView) -> bool {
+        self.holder.as_ref().is_some_and(|holder| holder != name_of(&node.node.metadata))
+    }
+}
+
+/// The node of a run with this claim, else the node that is reserved for another such run.
+fn holder<'a>(world: &'a World, claim: &str, request: &Id) -> Option<&'a str> {
+    let has_claim = |hat: &str| {
+        world.hat(hat).and_then(|hat| hat.spec.run.as_ref()?.volume.as_deref()).is_some_and(|own| own == claim)
+    };
+    let mounts = |id: &Id| world.bound(id).is_some_and(|it| it.spec.run.is_some() && has_claim(&it.spec.hat));
+    let is_holder = |node: &NodeView| {
+        node.bindings().any(mounts) || node.stopping().any(|(_, hat)| hat.run == Some(true) && has_claim(&hat.name))
+    };
+
+    let reserved = || world.reservations().find(|(id, ..)| *id != request && mounts(id));
+    let running = world.nodes().find(|(_, node)| is_holder(node)).map(|(name, _)| name);
+    running.or_else(|| reserved().map(|(.., reservation)| reservation.node_name.as_str()))
+}

@@ -1,0 +1,112 @@
+//! The order in which wearers get devices under fair sharing.
+//!
+//! The wearer that holds the fewest devices of a class goes first. Of those that hold equally many, it is the one whose last admission is the
+//! longest ago, which makes them alternate on a single card. A wearer's own requests go by age.
+//!
+//! The order follows from bindings and records alone, so an operator that has just started finds the same.
+
+use hatrack_api::cluster_node::DeviceClass;
+use hatrack_api::hat_policy::throttle as default;
+use hatrack_api::{Hat, HatBinding, HatSwap};
+use jiff::Timestamp;
+
+use crate::lifecycle::is_an_admission;
+use crate::moment::seconds_after;
+use crate::types::SharingRule;
+use crate::world::{Holding, QueueKey, World};
+
+/// Seconds without an admission after which a request counts as that of a wearer who holds nothing. Otherwise the owner of a service could wait
+/// for ever.
+const PATIENCE: i64 = 8 * 3600;
+
+/// Days after which an admission is forgotten.
+const MEMORY_DAYS: i64 = 7;
+
+/// What the turns are taken for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum Class {
+    /// That of the hat's first request for devices.
+    Devices(DeviceClass),
+    /// For runs on a node that need no device. Each counts as one.
+    Cores,
+}
+
+impl Class {
+    /// `None` for a binding that takes nothing from others.
+    pub fn of(world: &World, binding: &HatBinding) -> Option<Self> {
+        let class = Self::of_hat(world.hat(&binding.spec.hat)?)?;
+
+        (class != Self::Cores || binding.spec.run.is_some()).then_some(class)
+    }
+
+    fn of_hat(hat: &Hat) -> Option<Self> {
+        match hat.spec.requirements.as_ref()?.devices.first() {
+            Some(request) => Some(Self::Devices(request.class)),
+            None => hat.spec.run.is_some().then_some(Self::Cores),
+        }
+    }
+
+    /// How much of this class a holding is.
+    pub fn amount(self, holding: Holding) -> usize {
+        if self == Self::Cores { holding.bindings } else { holding.devices }
+    }
+}
+
+/// The place of a request in the order. The lowest goes first.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Turn {
+    pub held: usize,
+    admitted: Option<Timestamp>,
+    pub request: QueueKey,
+}
+
+/// How a wearer stands in one class.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Standing {
+    pub held: usize,
+    admitted: Option<Timestamp>,
+}
+
+impl Standing {
+    pub fn of(world: &World, wearer: &str, class: Class, now: Timestamp) -> Self {
+        if !world.rules.shares_by(SharingRule::Turns) {
+            return Self::default();
+        }
+
+        let is_of_class = |hat: &str| world.hat(hat).and_then(Class::of_hat) == Some(class);
+        let holdings = world.worn_by(wearer).filter(|(hat, _)| is_of_class(hat));
+        let last = admissions(world, wearer, now).find(|swap| is_of_class(&swap.spec.hat));
+
+        Self {
+            held: holdings.map(|(_, holding)| class.amount(holding)).sum(),
+            admitted: last.map(|swap| swap.spec.occurred_at.0),
+        }
+    }
+
+    /// The turn of one of the wearer's requests.
+    pub fn turn(self, request: QueueKey, now: Timestamp) -> Turn {
+        let waits_since = self.admitted.map_or(request.0, |admitted| admitted.max(request.0));
+        let held = if seconds_after(waits_since, PATIENCE) <= now { 0 } else { self.held };
+
+        Turn { held, admitted: self.admitted, request }
+    }
+}
+
+/// The admissions of a wearer that still count, the newest first.
+pub(crate) fn admissions<'a>(
+    world: &'a World,
+    wearer: &str,
+    now: Timestamp,
+) -> impl Iterator<Item = &'a HatSwap> + use<'a> {
+    let recent = world.records.of_wearer(wearer).take_while(move |swap| is_remembered(world, swap, now));
+
+    recent.filter(|swap| is_an_admission(&swap.spec))
+}
+
+/// Whether a record is young enough to count. One that is due for deletion is not, whether it still exists or not.
+pub(crate) fn is_remembered(world: &World, swap: &HatSwap, now: Timestamp) -> bool {
+    let kept = world.policy().and_then(|policy| policy.spec.swap_retention_days);
+    let days = kept.unwrap_or(default::SWAP_RETENTION_DAYS).min(MEMORY_DAYS);
+
+    seconds_after(swap.spec.occurred_at.0, days * 86_400) > now
+}

@@ -1,0 +1,66 @@
+//! What hats take of a node, and what that leaves.
+
+use std::borrow::Cow;
+
+use hatrack_api::cluster_node::HatAssignment;
+use hatrack_api::resources::Resources;
+use hatrack_api::{ClusterNode, HatBindingStatus, quantity};
+use jiff::Timestamp;
+
+use crate::moment::seconds_after;
+
+/// Seconds after which a hat that has not stopped counts as stuck. It is far above the stop timeout, so that a slow node keeps its reservation.
+const STUCK_AFTER: i64 = 300;
+
+/// What one hat takes of a node, and until when.
+#[derive(Clone, Debug)]
+pub(crate) struct Usage {
+    pub devices: Vec<String>,
+    /// `None` unless it is a run.
+    pub resources: Option<Resources>,
+    /// `None` if no end is in sight.
+    pub ends: Option<Timestamp>,
+}
+
+impl Usage {
+    pub fn of(status: &HatBindingStatus) -> Self {
+        let ends = status.expires_at.as_ref().map(|ends| ends.0);
+
+        Self { devices: status.devices.clone(), resources: status.resources, ends }
+    }
+
+    /// Whether two statuses have the same usage.
+    pub fn is_same(one: &HatBindingStatus, other: &HatBindingStatus) -> bool {
+        (&one.devices, one.resources, &one.expires_at) == (&other.devices, other.resources, &other.expires_at)
+    }
+
+    /// A hat that is stopping ends now, unless it is stuck.
+    pub fn of_stopping(hat: &HatAssignment, now: Timestamp) -> Self {
+        let ends = stuck_at(hat).is_none_or(|stuck| now < stuck).then_some(now);
+
+        Self { devices: hat.devices.clone(), resources: hat.resources, ends }
+    }
+}
+
+/// When a hat that is stopping begins to count as stuck.
+pub(crate) fn stuck_at(hat: &HatAssignment) -> Option<Timestamp> {
+    hat.stopping_since.as_ref().map(|since| seconds_after(since.0, STUCK_AFTER))
+}
+
+/// What a node has for another hat.
+#[derive(Clone, Debug)]
+pub(crate) struct Room<'a> {
+    /// Indexes of devices, in the order of allocation.
+    pub devices: Cow<'a, [usize]>,
+    pub resources: Resources,
+}
+
+/// The cores and memory that all runs on a node have together. An amount that the node does not report is left to kube-scheduler.
+pub(crate) fn allocatable(node: &ClusterNode) -> Resources {
+    let system = node.status.as_ref().and_then(|status| status.system.as_ref());
+    let millicores = system.map(|system| i64::from(system.cpu.threads) * 1000);
+    let memory = system.and_then(|system| quantity::to_whole(system.memory.as_ref()?)?.try_into().ok());
+    let reserved = node.spec.reserved.clone().unwrap_or_default().resources();
+
+    Resources::new(millicores.unwrap_or(i64::MAX), memory.unwrap_or(i64::MAX)).minus(reserved)
+}
