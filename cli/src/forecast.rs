@@ -107,7 +107,7 @@ impl Simulation {
                 self.world.apply(action, self.at.steady);
                 match action {
                     Action::Record(swap) if swap.spec.event != SwapEvent::Throttled => {
-                        self.records.push((**swap).clone())
+                        self.records.push((**swap).clone());
                     }
                     Action::Assign { node, .. } => _ = self.assigned.insert(node.clone()),
                     _ => {}

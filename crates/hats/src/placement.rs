@@ -24,14 +24,19 @@ mod needs;
 mod never;
 pub(crate) mod node_groups;
 pub(crate) mod reasons;
+mod run_demand;
 mod volume;
+
+use std::sync::Arc;
 
 use self::demand::Demand;
 use self::fit::Score;
 pub use self::needs::needs;
 pub(crate) use self::needs::{device_count, term};
+use self::reasons::Question;
 use crate::explain::{Misfit, Unschedulable};
 use crate::moment::Moment;
+use crate::objects::status_of;
 use crate::types::Rule;
 use crate::world::{Id, NodeView, World};
 
@@ -62,7 +67,28 @@ pub(crate) fn place(world: &World, demand: &Demand<'_>) -> Result<Placement, Str
     }
 
     let placed = place_on_best(world, demand).map_err(|failure| failure.to_string())?;
-    placed.ok_or_else(|| reasons::summary(world, demand))
+    placed.ok_or_else(|| summary(world, demand))
+}
+
+/// Why no node fits a request: `0/5 nodes: 4 have no gpu, 1 is cordoned`.
+fn summary(world: &World, demand: &Demand<'_>) -> String {
+    // A node that has worn this binding may refuse it alone, and one that is reserved for it refuses all others.
+    let status = status_of(demand.binding);
+    if status.bound_at.is_some() || status.reservation.is_some() {
+        let misfits = demand.nodes(world).filter_map(|(_, node)| backfill::check(world, demand, node).err());
+        return Unschedulable::NoNode(misfits.collect()).to_string();
+    }
+
+    // Only a reservation makes the end matter.
+    let ends = demand.ends.filter(|_| world.reservations().next().is_some());
+    let requirements = Arc::clone(&demand.requirements);
+    let question = Question { requirements, run: demand.run.clone(), ends, steady: demand.now.steady };
+
+    let anybody = Demand { id: &Id::FIRST, ..demand.clone() };
+    world.node_index.reasons.summary(question, world.nodes.keys(), |name| {
+        let node = world.node(name).filter(|node| node.is_registered())?;
+        backfill::check(world, &anybody, node).err()
+    })
 }
 
 /// Whether an expression that fails holds the request, so that room would not help it.

@@ -23,7 +23,7 @@ use crate::throttles::admit;
 use crate::turns::Class;
 use crate::types::{Held, Rule, SharingRule};
 use crate::world::room::{Usage, stuck_at};
-use crate::world::{Id, QueueKey};
+use crate::world::{Id, NodeView, QueueKey};
 
 impl Decision {
     /// Requests that are not queued found no place before, and nothing has changed for them.
@@ -210,7 +210,7 @@ impl Decision {
     /// Looks at a reservation again when a hat on its node has been stopping for too long.
     pub(super) fn wake_when_stuck(&mut self, binding: &HatBinding) {
         let node = status_of(binding).reservation.as_ref().and_then(|it| self.world.node(&it.node_name));
-        let times = node.into_iter().flat_map(|node| node.stopping()).filter_map(|(_, hat)| stuck_at(hat));
+        let times = node.into_iter().flat_map(NodeView::stopping).filter_map(|(_, hat)| stuck_at(hat));
 
         if let Some(time) = times.filter(|time| *time > self.now.wall).min() {
             self.wake_at(time);

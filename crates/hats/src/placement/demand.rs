@@ -9,10 +9,11 @@ use jiff::Timestamp;
 
 use super::fit::{Fit, HatRequirements, Score, fit};
 use super::needs::{granted_size, term};
-use super::volume::Volume;
+use super::run_demand::RunDemand;
+use super::volume;
 use crate::explain::{Lack, Misfit};
 use crate::moment::{Moment, seconds_after};
-use crate::objects::status_of;
+use crate::objects::{name_of, status_of};
 use crate::types::{Rule, SharingRule};
 use crate::world::room::{Room, Usage};
 use crate::world::{Id, NodeView, World};
@@ -27,13 +28,6 @@ pub(crate) struct Demand<'a> {
     /// The end of its term if it started now; `None` if that is unlimited.
     pub ends: Option<Timestamp>,
     pub now: Moment,
-}
-
-/// What a run needs beside its devices.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct RunDemand {
-    pub resources: Resources,
-    pub volume: Option<Volume>,
 }
 
 /// The devices that a request would get on a node.
@@ -58,7 +52,7 @@ impl<'a> Demand<'a> {
         };
 
         let requirements = requirements.of_request(&world.evaluator, spec);
-        let run = size.map(|size| RunDemand { resources: size.resources(), volume: Volume::of(world, hat, id) });
+        let run = size.map(|size| RunDemand { resources: size.resources(), volume: volume::of(world, hat, id) });
         Ok(Some(Self { id, binding, requirements, run, ends, now }))
     }
 
@@ -140,7 +134,7 @@ impl<'a> Demand<'a> {
         } else if counts && left.memory_bytes < 0 {
             Some(Lack::Memory)
         } else {
-            run.volume.as_ref()?.lasting_lack(node)
+            run.volume.as_ref()?.lasting_lack(name_of(&node.node.metadata))
         }
     }
 
@@ -152,7 +146,7 @@ impl<'a> Demand<'a> {
 
         if world.rules.shares_by(SharingRule::Pods) && !node.starts_pods().unwrap_or(!world.awaits_pod_conditions) {
             Some(Lack::Pods)
-        } else if run.volume.as_ref().is_some_and(|volume| volume.is_held_elsewhere(node)) {
+        } else if run.volume.as_ref().is_some_and(|volume| volume.is_held_elsewhere(name_of(&node.node.metadata))) {
             Some(Lack::FreeVolume)
         } else if counts && left.millicores < 0 {
             Some(Lack::FreeCores)

@@ -7,12 +7,10 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::backfill::check;
-use super::demand::{Demand, RunDemand};
 use super::fit::HatRequirements;
+use super::run_demand::RunDemand;
 use crate::explain::{Misfit, Unschedulable};
-use crate::objects::status_of;
-use crate::world::{Id, Name, World};
+use crate::world::id::Name;
 
 /// Maximum number of different demands that are counted. A full cache is cleared.
 const MAX_DEMANDS: usize = 64;
@@ -28,12 +26,25 @@ impl Clone for Reasons {
     }
 }
 
+/// All that the reasons depend on, beside the nodes.
+#[derive(Debug)]
+pub(super) struct Question {
+    pub requirements: Arc<HatRequirements>,
+    pub run: Option<RunDemand>,
+    pub ends: Option<Timestamp>,
+    pub steady: Duration,
+}
+
+impl PartialEq for Question {
+    fn eq(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.requirements, &other.requirements)
+            && (&self.run, self.ends, self.steady) == (&other.run, other.ends, other.steady)
+    }
+}
+
 #[derive(Debug)]
 struct Counts {
-    requirements: Arc<HatRequirements>,
-    run: Option<RunDemand>,
-    ends: Option<Timestamp>,
-    steady: Duration,
+    question: Question,
     /// The nodes that have to be checked again.
     changed: BTreeSet<Name>,
     /// The reason of each node, as text.
@@ -48,48 +59,31 @@ impl Reasons {
             counts.changed.insert(node.clone());
         }
     }
-}
 
-/// Why no node fits a request: `0/5 nodes: 4 have no gpu, 1 is cordoned`.
-pub(super) fn summary(world: &World, demand: &Demand<'_>) -> String {
-    // A node that has worn this binding may refuse it alone, and one that is reserved for it refuses all others.
-    let status = status_of(demand.binding);
-    if status.bound_at.is_some() || status.reservation.is_some() {
-        let misfits = demand.nodes(world).filter_map(|(_, node)| check(world, demand, node).err());
-        return Unschedulable::NoNode(misfits.collect()).to_string();
-    }
-
-    // Only a reservation makes the end matter.
-    let ends = demand.ends.filter(|_| world.reservations().next().is_some());
-    let is_same = |counts: &Counts| {
-        Arc::ptr_eq(&counts.requirements, &demand.requirements)
-            && (&counts.run, counts.ends, counts.steady) == (&demand.run, ends, demand.now.steady)
-    };
-
-    let mut known = world.node_index.reasons.0.lock().unwrap_or_else(PoisonError::into_inner);
-    let position = known.iter().position(is_same).unwrap_or_else(|| {
-        if known.len() >= MAX_DEMANDS {
-            known.clear();
-        }
-        known.push(Counts {
-            requirements: Arc::clone(&demand.requirements),
-            run: demand.run.clone(),
-            ends,
-            steady: demand.now.steady,
-            changed: world.nodes.keys().cloned().collect(),
-            of_node: BTreeMap::new(),
-            of_reason: BTreeMap::new(),
+    /// The reasons of all nodes as text. `check` is called only for those that have changed since the same question was asked.
+    pub(super) fn summary<'a>(
+        &self,
+        question: Question,
+        nodes: impl Iterator<Item = &'a Name>,
+        check: impl Fn(&str) -> Option<Misfit>,
+    ) -> String {
+        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let position = known.iter().position(|counts| counts.question == question).unwrap_or_else(|| {
+            if known.len() >= MAX_DEMANDS {
+                known.clear();
+            }
+            let changed = nodes.cloned().collect();
+            known.push(Counts { question, changed, of_node: BTreeMap::new(), of_reason: BTreeMap::new() });
+            known.len() - 1
         });
-        known.len() - 1
-    });
 
-    let counts = &mut known[position];
-    let anybody = Demand { id: &Id::FIRST, ..demand.clone() };
-    for name in std::mem::take(&mut counts.changed) {
-        let node = world.node(&name).filter(|node| node.is_registered());
-        counts.set(name, node.and_then(|node| check(world, &anybody, node).err()));
+        let counts = &mut known[position];
+        for name in std::mem::take(&mut counts.changed) {
+            let misfit = check(&name);
+            counts.set(name, misfit);
+        }
+        counts.text()
     }
-    counts.text()
 }
 
 impl Counts {

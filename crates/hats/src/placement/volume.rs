@@ -1,39 +1,17 @@
-//! The nodes on which a run can mount the volume of its hat.
+//! Finds the node that has the volume of a hat.
 
 use hatrack_api::Hat;
-use hatrack_api::hat::VolumeStatus;
 
-use crate::explain::Lack;
-use crate::objects::name_of;
+use super::run_demand::Volume;
 use crate::types::SharingRule;
 use crate::world::{Id, NodeView, World};
 
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Volume {
-    status: VolumeStatus,
-    /// The node that has it or is about to, if only one can at a time.
-    holder: Option<String>,
-}
+/// The volume of a hat as one request finds it. `None` if there is none, or nothing is known about it.
+pub(super) fn of(world: &World, hat: &Hat, request: &Id) -> Option<Volume> {
+    let status = world.volume_of(hat).filter(|_| world.rules.shares_by(SharingRule::Volumes))?;
+    let holder = status.exclusive.then(|| holder(world, &status.claim, request)).flatten();
 
-impl Volume {
-    /// The volume of a hat as one request finds it. `None` if there is none, or nothing is known about it.
-    pub fn of(world: &World, hat: &Hat, request: &Id) -> Option<Self> {
-        let status = world.volume_of(hat).filter(|_| world.rules.shares_by(SharingRule::Volumes))?;
-        let holder = status.exclusive.then(|| holder(world, &status.claim, request)).flatten();
-
-        Some(Self { status: status.clone(), holder: holder.map(str::to_owned) })
-    }
-
-    pub fn lasting_lack(&self, node: &NodeView) -> Option<Lack> {
-        let name = name_of(&node.node.metadata);
-        let is_elsewhere = self.status.nodes.as_ref().is_some_and(|nodes| !nodes.iter().any(|node| node == name));
-
-        if self.status.missing { Some(Lack::Claim) } else { is_elsewhere.then_some(Lack::Volume) }
-    }
-
-    pub fn is_held_elsewhere(&self, node: &NodeView) -> bool {
-        self.holder.as_ref().is_some_and(|holder| holder != name_of(&node.node.metadata))
-    }
+    Some(Volume { status: status.clone(), holder: holder.map(str::to_owned) })
 }
 
 /// The node of a run with this claim, else the node that is reserved for another such run.

@@ -247,7 +247,7 @@ fn a_reservation_moves_forward_and_ends_with_its_request() {
 fn a_reservation_is_withdrawn_when_it_cannot_be_kept() {
     let cordon = |stage: &mut Stage| stage.change_node("gpu-1", |node| node.spec.unschedulable = Some(true));
     let unplug = |stage: &mut Stage| {
-        stage.change_node("gpu-1", |node| _ = node.status.as_mut().unwrap().devices.as_mut().unwrap().pop())
+        stage.change_node("gpu-1", |node| _ = node.status.as_mut().unwrap().devices.as_mut().unwrap().pop());
     };
     let gate = |stage: &mut Stage| stage.hat("train", training(json!({"throttles": {"quorumGated": true}})));
     let switch = |stage: &mut Stage| stage.policy(json!({"sharing": "Oldest"}));

@@ -78,10 +78,10 @@ impl Rack {
 
         let not_ready = json!([{"type": "StartsPods", "status": "False", "reason": "NodeNotReady", "message": "", "lastTransitionTime": start.wall}]);
         cluster.change_node(WITHOUT_PODS, |node| {
-            node.status.as_mut().unwrap().conditions = from_value(not_ready).unwrap()
+            node.status.as_mut().unwrap().conditions = from_value(not_ready).unwrap();
         });
         cluster.change_node(FOR_PODS, |node| {
-            node.status.as_mut().unwrap().gpu_allocator = from_value(json!("device-plugin")).unwrap()
+            node.status.as_mut().unwrap().gpu_allocator = from_value(json!("device-plugin")).unwrap();
         });
 
         let mut stored = cluster.hats["stored"].clone();
