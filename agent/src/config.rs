@@ -108,6 +108,8 @@ pub struct Config {
     pub expects: Expected,
     /// Whether hats with runs may come here: the machine is a node of Kubernetes under the same name, and `hatrack-dra` runs on it.
     pub runs: bool,
+    /// Percentage of the threads that runs do not get, because other pods request them. Longhorn takes 12. More than 100 counts as 100.
+    pub reserved_cpu_percent: u8,
     /// Who gives out the GPUs: `hats`, or `device-plugin` if pods get them from Kubernetes. No hat gets one then.
     pub gpu_allocator: GpuAllocator,
     pub api: Api,
@@ -144,6 +146,7 @@ impl Default for Config {
             root: PathBuf::from("/"),
             expects: Expected::default(),
             runs: false,
+            reserved_cpu_percent: 0,
             gpu_allocator: GpuAllocator::default(),
             api: Api::default(),
             enrollment: None,

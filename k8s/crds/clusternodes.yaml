@@ -123,7 +123,9 @@ spec:
                 nullable: true
                 properties:
                   cpu:
-                    description: Number of cores, such as `2` or `500m`. Defaults to `100m`.
+                    description: >-
+                      Number of cores, such as `2` or `500m`. Defaults to `500m`, and the part that
+                      `status.reservedCpuPercent` names.
                     minimum: 0.0
                     nullable: true
                     pattern: ^(0|[1-9][0-9]{0,5}m?)$
@@ -518,6 +520,15 @@ spec:
               observedGeneration:
                 description: "`metadata.generation` of the latest `spec` that the agent has seen."
                 format: int64
+                nullable: true
+                type: integer
+              reservedCpuPercent:
+                description: >-
+                  Percentage of the threads that other pods take, by the configuration of the
+                  machine. `spec.reserved.cpu` overrides it.
+                format: int32
+                maximum: 100.0
+                minimum: 0.0
                 nullable: true
                 type: integer
               runs:

@@ -636,6 +636,12 @@ spec:
                       to a later one only after a fault or an edit.
                     format: date-time
                     type: string
+                  warmupSeconds:
+                    description: Seconds of warmup that follow the start, if there are any.
+                    format: int64
+                    minimum: 0.0
+                    nullable: true
+                    type: integer
                 required:
                 - nodeName
                 - startsBy

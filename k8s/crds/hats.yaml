@@ -519,6 +519,9 @@ spec:
                     maxItems: 4096
                     nullable: true
                     type: array
+                  singlePod:
+                    description: Whether it is exclusive, and only one run can mount it there.
+                    type: boolean
                 required:
                 - claim
                 type: object

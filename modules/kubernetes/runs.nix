@@ -62,6 +62,10 @@ in
         }) folders;
 
         hatrack.agent.settings.runs = true;
+        # The default of Longhorn's setting guaranteed-instance-manager-cpu.
+        hatrack.agent.settings.reserved-cpu-percent = lib.mkIf config.hatrack.longhorn.enable (
+          lib.mkDefault 12
+        );
 
         systemd.services.hatrack-dra = {
           description = "Kubelet plugin for the runs of hatrack";

@@ -75,6 +75,7 @@ fn status_step(inputs: &Inputs, node: &ClusterNode, class: Class) -> Step {
     let desired = ClusterNodeStatus {
         tunnel: inputs.tunnel.clone(),
         runs: inputs.config.runs.then_some(true),
+        reserved_cpu_percent: Some(inputs.config.reserved_cpu_percent.min(100).into()).filter(|percent| *percent > 0),
         gpu_allocator: Some(inputs.config.gpu_allocator).filter(|allocator| *allocator != GpuAllocator::Hats),
         ..desired
     };

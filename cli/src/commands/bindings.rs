@@ -1,18 +1,21 @@
 //! `hatrack bindings`.
 
 use hatrack_api::HatBinding;
+use jiff::tz::TimeZone;
 use kube::ResourceExt;
 
 use super::list;
 use super::watch::{self, WatchView};
-use crate::args::{Bindings, OutputOptions};
+use super::wear::start;
+use crate::args::{Bindings, Format, OutputOptions};
 use crate::clock;
 use crate::cluster::Cluster;
 use crate::exit::Exit;
+use crate::forecast::start::Starts;
 use crate::hints::cluster_option;
 use crate::output::Printer;
 use crate::reading::{self, Answer, NotLive, Wish};
-use crate::view::bindings;
+use crate::view::bindings::{self, Expected};
 use crate::view::last_known::LastKnown;
 
 pub async fn run(options: &Bindings, printer: &Printer) -> anyhow::Result<Exit> {
@@ -30,7 +33,10 @@ pub async fn run(options: &Bindings, printer: &Printer) -> anyhow::Result<Exit> 
     };
     let is_empty = found.is_empty() && namespace.is_none();
     found.retain(|binding| options.selects(binding));
-    options.print_all(&mut found, printer)?;
+
+    let is_table = matches!(options.output.output, Format::Table | Format::Wide);
+    let starts = if is_table { start::of_listed(&cluster, &found).await } else { Starts::new() };
+    options.print_with(&mut found, &starts, printer)?;
     list::report_ignored::<HatBinding>(&cluster, printer)?;
     if is_empty {
         let option = cluster_option(cluster.folder());
@@ -66,6 +72,15 @@ impl Bindings {
     fn selected_namespace(&self) -> Option<&str> {
         self.namespace.as_deref().filter(|_| !self.all_namespaces)
     }
+
+    fn print_with(&self, found: &mut [HatBinding], starts: &Starts, printer: &Printer) -> anyhow::Result<()> {
+        bindings::sort(found);
+
+        let expected = Expected { starts, zone: &TimeZone::system() };
+        list::print(found, &self.output, printer, |wide| bindings::table_with(&*found, expected, wide, clock::now()))?;
+        printer.message(&bindings::summary(found));
+        Ok(())
+    }
 }
 
 impl WatchView<HatBinding> for Bindings {
@@ -77,10 +92,7 @@ impl WatchView<HatBinding> for Bindings {
     }
 
     fn print_all(&self, found: &mut [HatBinding], printer: &Printer) -> anyhow::Result<()> {
-        bindings::sort(found);
-        print(found, &self.output, printer)?;
-        printer.message(&bindings::summary(found));
-        Ok(())
+        self.print_with(found, &Starts::new(), printer)
     }
 
     fn describe_new(&self, binding: &HatBinding) -> String {

@@ -32,7 +32,6 @@ use crate::cluster::Cluster;
 use crate::cluster::kubernetes::Kubernetes;
 use crate::errors::CommandError;
 use crate::exit::Exit;
-use crate::forecast::start::Start;
 use crate::hints::apply_manifests;
 use crate::output::{Printer, yaml};
 
@@ -65,6 +64,10 @@ pub async fn run(options: &Run, printer: &Printer) -> anyhow::Result<Exit> {
     if request.term.is_some() {
         request::must_be_stored(&cluster, &request).await?;
     }
+    if !stays && let Some(never) = start::never(&cluster, &hat, &request).await {
+        printer.no(&start::sentence(&request.hat, &never));
+        return Ok(Exit::No);
+    }
     let ports = Ports::open(&options.port, printer).await?;
     let mut signals = Signals::open()?;
     let binding = cluster.request(&request).await?;
@@ -80,15 +83,6 @@ pub async fn run(options: &Run, printer: &Printer) -> anyhow::Result<Exit> {
         printer,
     };
     if !stays {
-        if let Some(start) = start::expected(&cluster, &binding).await {
-            let sentence = start::sentence(&binding, &start);
-            if let Start::Never(_) = start {
-                cluster.release(&binding).await?;
-                printer.no(&sentence);
-                return Ok(Exit::No);
-            }
-            printer.note(&sentence);
-        }
         return session.leave();
     }
     Ok(match Box::pin(session.run(upload.as_ref(), ports, &mut signals)).await? {

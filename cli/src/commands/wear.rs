@@ -24,6 +24,7 @@ use crate::args::Wear;
 use crate::cluster::Cluster;
 use crate::cluster::request::HatRequest;
 use crate::exit::Exit;
+use crate::forecast::start::Effort;
 use crate::hints::cluster_option;
 use crate::output::Printer;
 use crate::view::{bindings, wearer};
@@ -63,8 +64,8 @@ async fn request_only(
     printer.ok(&format!("binding {name}: {} {done} {}", wearer::short(&request.spiffe_id), request.hat));
     authority::note_absence(&binding, printer);
     if !bindings::phase(&binding).is_worn() {
-        if let Some(start) = start::expected(cluster, &binding).await {
-            printer.note(&start::sentence(&binding, &start));
+        if let Some(start) = start::expected(cluster, &binding, Effort::Quick).await {
+            printer.note(&start::sentence(&binding.spec.hat, &start));
         }
         let namespace =
             options.request.namespace.as_ref().map(|namespace| format!("-n {namespace} ")).unwrap_or_default();

@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hatrack_api::HatBinding;
+use hatrack_api::hat::SuccessionPolicy;
 use hatrack_api::hat_binding::Phase;
 use hatrack_hats::throttles::Rule;
-use hatrack_hats::{Moment, Periods, World, placement, umwelts, why};
+use hatrack_hats::{Moment, Periods, World, placement, succession, umwelts, why};
 use jiff::tz::TimeZone;
 use jiff::{RoundMode, SignedDuration, Timestamp, TimestampRound, Unit};
 use serde::Serialize;
@@ -20,7 +21,7 @@ const HORIZON: SignedDuration = SignedDuration::from_hours(24 * 30);
 pub enum Start {
     /// With the next decision.
     Now,
-    /// It has a reservation on this node. The time includes the stop of the hats before it.
+    /// It has a reservation on this node. The time includes the stop of the hats before it, and its warmup.
     By(Timestamp, String),
     /// If all hats are worn to the end of their terms, and nobody else asks.
     About(Timestamp),
@@ -38,7 +39,7 @@ pub type Starts = BTreeMap<String, Start>;
 /// How long a forecast may take. It is counted in the steps of decisions, so that equal clusters get equal answers.
 #[derive(Debug, Clone, Copy)]
 pub enum Effort {
-    /// For a screen that is drawn again and again.
+    /// For a screen that is drawn again and again, and for commands that scripts repeat.
     Quick = 30_000,
     /// About a second.
     Thorough = 300_000,
@@ -65,7 +66,8 @@ impl Start {
     /// The start by the reservation of a request, unless it has none or that is overdue.
     pub fn promised(binding: &HatBinding, now: Timestamp) -> Option<Self> {
         let reservation = binding.status.as_ref()?.reservation.as_ref()?;
-        let at = reservation.starts_by.0.checked_add(Periods::default().stop).ok().filter(|at| *at >= now)?;
+        let worn = reservation.starts_by.0.checked_add(Periods::default().stop).ok().filter(|at| *at >= now)?;
+        let at = worn.checked_add(SignedDuration::from_secs(reservation.warmup_seconds.unwrap_or(0))).ok()?;
 
         Some(Self::By(at, reservation.node_name.clone()))
     }
@@ -187,9 +189,10 @@ fn simulate(mut ahead: Simulation, mut open: BTreeSet<String>, effort: Effort) -
 
     loop {
         for record in std::mem::take(&mut ahead.records).into_iter().map(|record| record.spec) {
-            let is_worn = record.outcome.is_some_and(|outcome| outcome.phase.is_worn());
-            if let Some(binding) = record.binding_ref.filter(|binding| is_worn && open.remove(&binding.uid)) {
-                let start = if ahead.at.wall == now { Start::Now } else { Start::About(record.occurred_at.0) };
+            let Some(outcome) = record.outcome.filter(|outcome| outcome.phase.is_worn()) else { continue };
+            if let Some(binding) = record.binding_ref.filter(|binding| open.remove(&binding.uid)) {
+                let active = outcome.warmup_ends_at.map(|ends| ends.0).max(Some(ahead.at.wall)).unwrap_or(now);
+                let start = if ahead.at.wall == now { Start::Now } else { Start::About(active) };
                 starts.insert(binding.uid, start);
             }
         }
@@ -201,10 +204,12 @@ fn simulate(mut ahead: Simulation, mut open: BTreeSet<String>, effort: Effort) -
     }
 
     // Hats that renew keep the clock running, also for a request that waits for people.
-    let has_terms = ahead
-        .world
-        .bindings()
-        .any(|(_, it)| it.status.as_ref().is_some_and(|status| status.phase.is_worn() && status.expires_at.is_some()));
+    let ends = |(_, binding): (&str, &HatBinding)| {
+        let renews = |hat| succession::policy(hat) == SuccessionPolicy::Renew && binding.spec.term_seconds.is_none();
+        binding.status.as_ref().is_some_and(|status| status.phase.is_worn() && status.expires_at.is_some())
+            && !ahead.world.hat(&binding.spec.hat).is_some_and(renews)
+    };
+    let has_terms = ahead.world.bindings().any(ends);
     let time_helps = |uid: &str| {
         let held = why(&ahead.world, uid, ahead.at).and_then(Result::err);
         held.is_some_and(|held| {

@@ -68,6 +68,29 @@ fn each_request_is_told_its_start() {
 }
 
 #[test]
+fn a_warmup_counts_in_the_start_and_a_holder_without_a_term_gives_none() {
+    let mut session = reserved();
+    let gpus = |count: u32| json!({"devices": [{"name": "gpu", "class": "gpu", "count": count}]});
+    let hats = [
+        hat("trainer", json!({"requirements": gpus(8), "termSeconds": 28_800})),
+        hat("desk", json!({"maxWearers": 1})),
+        hat("service", json!({"termSeconds": 3600, "succession": {"policy": "Renew"}})),
+    ];
+    society::write(&session.folder().join("lab"), &hats);
+    for (hat, wearer) in [("desk", "eve"), ("desk", "fay"), ("service", "gus")] {
+        quietly(session.advance("1s"), &format!("wear {hat} --as-service-account default/{wearer} --name {wearer}"));
+    }
+
+    assert!(quietly(&session, "why wide").contains("start: by 14:04"));
+    assert!(quietly(&session, "why long").contains("start: about 22:03"));
+    assert!(quietly(&session, "why fay -o json").contains(r#""kind": "open""#));
+
+    let brief =
+        session.command(&format!("{} --cluster lab", request("dee", "brief", "gpu=1 --for 3m"))).output().unwrap();
+    assert!(String::from_utf8_lossy(&brief.stderr).contains("would end within the warmup"));
+}
+
+#[test]
 fn a_waiting_command_is_told_its_start() {
     let session = rack(0);
     let desk = hat("desk", json!({"maxWearers": 1, "termSeconds": 3600, "throttles": {"warmupSeconds": 0}}));

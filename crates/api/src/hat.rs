@@ -373,4 +373,7 @@ pub struct VolumeStatus {
     /// Whether only one node can mount it at a time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub exclusive: bool,
+    /// Whether it is exclusive, and only one run can mount it there.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub single_pod: bool,
 }

@@ -413,12 +413,16 @@ pub struct Reservation {
     /// Time at which enough terms have ended there. The request starts as soon as the node has stopped those hats, or earlier. The time moves
     /// to a later one only after a fault or an edit.
     pub starts_by: Time,
+    /// Seconds of warmup that follow the start, if there are any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0))]
+    pub warmup_seconds: Option<i64>,
 }
 
 impl Reservation {
     /// The promise of this node at this time.
     pub const fn new(node_name: String, starts_by: Time) -> Self {
-        Self { node_name, starts_by }
+        Self { node_name, starts_by, warmup_seconds: None }
     }
 }
 

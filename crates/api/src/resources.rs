@@ -49,7 +49,7 @@ impl Resources {
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct Reserved {
-    /// Number of cores, such as `2` or `500m`. Defaults to `100m`.
+    /// Number of cores, such as `2` or `500m`. Defaults to `500m`, and the part that `status.reservedCpuPercent` names.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("pattern" = "^(0|[1-9][0-9]{0,5}m?)$", "minimum" = 0))]
     pub cpu: Option<Quantity>,
@@ -60,9 +60,9 @@ pub struct Reserved {
 }
 
 impl Reserved {
-    /// The amounts, with the defaults for those that are absent.
-    pub fn resources(&self) -> Resources {
-        let millicores = self.cpu.as_ref().map_or(100, millicores);
+    /// The amounts, with the defaults for those that are absent. `known` are the thousandths of a core that pods are known to take.
+    pub fn resources(&self, known: i64) -> Resources {
+        let millicores = self.cpu.as_ref().map_or(known.saturating_add(500), millicores);
         let memory_bytes = self.memory.as_deref().map_or(512 << 20, bytes);
 
         Resources::new(millicores, memory_bytes)
@@ -91,9 +91,9 @@ mod tests {
 
     #[test]
     fn each_absent_amount_has_its_default() {
-        let amounts = |written| serde_json::from_value::<Reserved>(written).unwrap().resources();
+        let amounts = |written| serde_json::from_value::<Reserved>(written).unwrap().resources(1000);
 
-        assert_eq!(amounts(json!({})), Resources::new(100, 512 << 20));
+        assert_eq!(amounts(json!({})), Resources::new(1500, 512 << 20));
         assert_eq!(amounts(json!({"cpu": 2})), Resources::new(2000, 512 << 20));
         assert_eq!(amounts(json!({"cpu": "0", "memory": "4Gi"})), Resources::new(0, 4 << 30));
         assert_eq!(amounts(json!({"cpu": "1500m", "memory": "lots"})), Resources::new(1500, i64::MAX));

@@ -176,6 +176,11 @@ impl Cluster {
         within(REQUEST_TIME, set_cordon::<Node>(Api::all(self.client.clone()), name, on)).await
     }
 
+    /// Keeps only new hats off a machine. [`set_cordon`](Self::set_cordon) lifts that too.
+    pub async fn cordon_hats(&self, name: &str) -> Result<()> {
+        within(REQUEST_TIME, set_cordon::<ClusterNode>(Api::all(self.client.clone()), name, true)).await
+    }
+
     /// Whether a machine runs pods that a drain would evict.
     pub async fn has_pods(&self, name: &str) -> Result<bool> {
         let running =

@@ -31,6 +31,7 @@ use hatrack_api::{Hat, HatPolicySpec, HatSpec};
 use jiff::Timestamp;
 
 pub use self::endings::decide_endings;
+use self::renewal::Renewal;
 use crate::action::{Action, Plan};
 use crate::lifecycle::{Cause, complete};
 use crate::moment::Moment;
@@ -351,10 +352,12 @@ impl Decision {
             self.wake_at(ends);
             return None;
         }
-        if self.may_renew(id, binding) {
-            return Some((Cause::Renewed, "the term ended and nobody waits for the hat".to_owned()));
-        }
-        Some((Cause::TermEnded, format!("the term ended at {ends}")))
+
+        Some(match self.renewal(id, binding) {
+            Renewal::Granted => (Cause::Renewed, "the term ended and nobody waits for the hat".to_owned()),
+            Renewal::Refused(why) => (Cause::TermEnded, format!("the term ended at {ends} and was not renewed: {why}")),
+            Renewal::None => (Cause::TermEnded, format!("the term ended at {ends}")),
+        })
     }
 
     /// The grant of a quorum or of the bootstrap exception, and the end of that exception.

@@ -90,7 +90,7 @@ pub enum Lack {
     Claim,
     /// The hat's volume belongs to other nodes.
     Volume,
-    /// Another node has mounted the hat's volume, and only one can.
+    /// Only one node can mount the hat's volume, and another has it or is reserved for a run with it.
     FreeVolume,
     /// It is reserved for a request that this one would delay.
     Reservation,
@@ -129,7 +129,7 @@ impl Lack {
             Self::Pods => (CANNOT, "start pods"),
             Self::Claim => (CANNOT, "mount the hat's volume, whose claim does not exist"),
             Self::Volume => (CANNOT, "mount the hat's volume"),
-            Self::FreeVolume => (CANNOT, "mount the hat's volume while another node has it"),
+            Self::FreeVolume => (CANNOT, "mount the hat's volume while other runs need it"),
             Self::Reservation => (["is", "are"], "reserved for another request"),
         }
     }

@@ -85,7 +85,8 @@ fn summary(world: &World, demand: &Demand<'_>) -> String {
     let question = Question { requirements, run: demand.run.clone(), ends, steady: demand.now.steady };
 
     let anybody = Demand { id: &Id::FIRST, ..demand.clone() };
-    world.node_index.reasons.summary(question, world.nodes.keys(), |name| {
+    let reserved = world.reservations().map(|(.., reservation)| reservation.node_name.as_str().into());
+    world.node_index.reasons.summary(question, world.nodes.keys(), reserved, |name| {
         let node = world.node(name).filter(|node| node.is_registered())?;
         backfill::check(world, &anybody, node).err()
     })

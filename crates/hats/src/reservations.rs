@@ -25,33 +25,36 @@ pub(crate) fn all_stay_eligible(request: &Request<'_>) -> Result<(), Held> {
         return Ok(());
     }
 
-    let mut others = request.world.reservations().filter(|(id, ..)| *id != request.id);
-    let held = others.find_map(|(_, other, _)| {
-        let (rule, reason) = rule_against(request, other)?;
+    let others = request.world.reservations().filter(|(id, ..)| *id != request.id);
+    let others: Vec<&HatBinding> = others.map(|(_, other, _)| other).collect();
+    let held = others.iter().find_map(|other| {
+        let (rule, reason) = rule_against(request, other, &others)?;
         Some(Held::new(rule, format!("{} has a reservation, and {reason}", other.name_any())))
     });
     held.map_or(Ok(()), Err)
 }
 
-fn rule_against(request: &Request<'_>, reserved: &HatBinding) -> Option<(Rule, String)> {
+/// The rule that would hold `reserved`, which is one of `all` requests with a reservation.
+fn rule_against(request: &Request<'_>, reserved: &HatBinding, all: &[&HatBinding]) -> Option<(Rule, String)> {
     let (world, name) = (request.world, &request.binding.spec.hat);
-    let is_own = reserved.spec.wearer.spiffe_id == request.wearer();
+    let is_own = |other: &HatBinding| other.spec.wearer.spiffe_id == request.wearer();
     if reserved.spec.hat != *name {
-        let conflicts = is_own && conflict((name, request.hat), (&reserved.spec.hat, world.hat(&reserved.spec.hat)?));
+        let conflicts =
+            is_own(reserved) && conflict((name, request.hat), (&reserved.spec.hat, world.hat(&reserved.spec.hat)?));
         return conflicts.then(|| (Rule::Conflict, format!("its hat conflicts with {name}")));
     }
 
-    let wearers = i64::try_from(world.other_wearers(name, request.id)).unwrap_or(i64::MAX);
-    let devices = || {
-        let wanted = [request.binding, reserved].map(|binding| device_count(&request.hat.spec, &binding.spec));
-        world.holding(request.wearer(), name).devices + wanted.iter().sum::<usize>()
-    };
+    let of_hat = || all.iter().copied().filter(|other| other.spec.hat == *name);
+    let wearers = world.other_wearers(name, request.id) + of_hat().count();
+    let wanted = of_hat().filter(|other| is_own(other)).chain([request.binding]);
+    let wanted: usize = wanted.map(|binding| device_count(&request.hat.spec, &binding.spec)).sum();
+    let devices = world.holding(request.wearer(), name).devices + wanted;
 
-    if request.hat.spec.max_wearers.is_some_and(|most| wearers == most - 1) {
+    if request.hat.spec.max_wearers.is_some_and(|most| usize::try_from(most).is_ok_and(|most| wearers >= most)) {
         Some((Rule::MaxWearers, format!("needs the last place of {name}")))
-    } else if is_own && request.limits().cooldown > 0 {
+    } else if is_own(reserved) && request.limits().cooldown > 0 {
         Some((Rule::Cooldown, "the cooldown after this request could delay it".to_owned()))
-    } else if is_own && request.max_devices().is_some_and(|most| devices() > most) {
+    } else if is_own(reserved) && request.max_devices().is_some_and(|most| devices > most) {
         Some((Rule::MaxBindings, "together they would exceed maxDevicesPerWearer".to_owned()))
     } else {
         None

@@ -5,9 +5,9 @@
 //!   anyway does not end the term.
 //! * `None`: requests that were created before a term ended are not admitted after it.
 
-use hatrack_api::Hat;
 use hatrack_api::hat::SuccessionPolicy;
 use hatrack_api::hat_swap::PreviousWearer;
+use hatrack_api::{Hat, HatBinding};
 
 use crate::lifecycle::{Cause, cause, ends_a_term};
 use crate::objects::created;
@@ -53,4 +53,11 @@ pub(crate) fn predecessor(world: &World, name: &str, hat: &Hat) -> Option<Previo
         }
     }
     None
+}
+
+/// Whether a binding gets a new term when one ends, unless something is against it.
+pub(crate) fn renews(hat: &Hat, binding: &HatBinding) -> bool {
+    policy(hat) == SuccessionPolicy::Renew
+        && hat.metadata.deletion_timestamp.is_none()
+        && binding.spec.term_seconds.is_none()
 }

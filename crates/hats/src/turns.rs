@@ -6,17 +6,19 @@
 //! The order follows from bindings and records alone, so an operator that has just started finds the same.
 
 use hatrack_api::cluster_node::DeviceClass;
+use hatrack_api::hat::SuccessionPolicy;
 use hatrack_api::hat_policy::throttle as default;
 use hatrack_api::{Hat, HatBinding, HatSwap};
 use jiff::Timestamp;
 
 use crate::lifecycle::is_an_admission;
 use crate::moment::seconds_after;
+use crate::objects::status_of;
+use crate::succession;
 use crate::types::SharingRule;
 use crate::world::{Holding, QueueKey, World};
 
-/// Seconds without an admission after which a request counts as that of a wearer who holds nothing. Otherwise the owner of a service could wait
-/// for ever.
+/// Seconds without an admission after which a wearer's services no longer count against a request. Otherwise their owner could wait for ever.
 const PATIENCE: i64 = 8 * 3600;
 
 /// Days after which an admission is forgotten.
@@ -55,15 +57,18 @@ impl Class {
 /// The place of a request in the order. The lowest goes first.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Turn {
-    pub held: usize,
+    /// What the wearer holds, without its services if it has waited for too long.
+    counted: usize,
     admitted: Option<Timestamp>,
-    pub request: QueueKey,
+    request: QueueKey,
 }
 
 /// How a wearer stands in one class.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Standing {
-    pub held: usize,
+    held: usize,
+    /// The part of it in hats that renew or have no term.
+    in_services: usize,
     admitted: Option<Timestamp>,
 }
 
@@ -73,23 +78,50 @@ impl Standing {
             return Self::default();
         }
 
-        let is_of_class = |hat: &str| world.hat(hat).and_then(Class::of_hat) == Some(class);
-        let holdings = world.worn_by(wearer).filter(|(hat, _)| is_of_class(hat));
-        let last = admissions(world, wearer, now).find(|swap| is_of_class(&swap.spec.hat));
+        let is_of_class = |swap: &&HatSwap| world.hat(&swap.spec.hat).and_then(Class::of_hat) == Some(class);
+        let is_service =
+            |hat: &Hat| hat.spec.term_seconds.unwrap_or(0) <= 0 || succession::policy(hat) == SuccessionPolicy::Renew;
 
         Self {
-            held: holdings.map(|(_, holding)| class.amount(holding)).sum(),
-            admitted: last.map(|swap| swap.spec.occurred_at.0),
+            held: held_in(world, wearer, class, |_| true),
+            in_services: held_in(world, wearer, class, is_service),
+            admitted: admissions(world, wearer, now).find(is_of_class).map(|swap| swap.spec.occurred_at.0),
         }
     }
 
     /// The turn of one of the wearer's requests.
     pub fn turn(self, request: QueueKey, now: Timestamp) -> Turn {
         let waits_since = self.admitted.map_or(request.0, |admitted| admitted.max(request.0));
-        let held = if seconds_after(waits_since, PATIENCE) <= now { 0 } else { self.held };
+        let counted =
+            if seconds_after(waits_since, PATIENCE) <= now { self.held - self.in_services } else { self.held };
 
-        Turn { held, admitted: self.admitted, request }
+        Turn { counted, admitted: self.admitted, request }
     }
+}
+
+/// How much of a class a wearer holds in some hats.
+fn held_in(world: &World, wearer: &str, class: Class, counts: impl Fn(&Hat) -> bool) -> usize {
+    let is_counted = |hat: &Hat| Class::of_hat(hat) == Some(class) && counts(hat);
+    let holdings = world.worn_by(wearer).filter(|(hat, _)| world.hat(hat).is_some_and(is_counted));
+
+    holdings.map(|(_, holding)| class.amount(holding)).sum()
+}
+
+/// How much the wearer of a binding holds of its class.
+pub(crate) fn held_by_wearer_of(world: &World, binding: &HatBinding) -> usize {
+    let held = |class| held_in(world, &binding.spec.wearer.spiffe_id, class, |_| true);
+
+    Class::of(world, binding).map_or(0, held)
+}
+
+/// Whether a request goes before the renewal of a worn binding: it is for the same hat, or its wearer holds no more than the other would without
+/// the renewal.
+pub(crate) fn goes_before_renewal(world: &World, request: &HatBinding, worn: &HatBinding) -> bool {
+    let own = Holding { bindings: 1, devices: status_of(worn).devices.len() };
+    let own = Class::of(world, worn).map_or(0, |class| class.amount(own));
+
+    request.spec.hat == worn.spec.hat
+        || held_by_wearer_of(world, request) <= held_by_wearer_of(world, worn).saturating_sub(own)
 }
 
 /// The admissions of a wearer that still count, the newest first.

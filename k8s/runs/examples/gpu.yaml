@@ -25,8 +25,8 @@ spec:
       - registry.example.org/ml/*
     # A machine with 32 threads and 128 GiB holds four small runs or two large ones. The rest is left for the system.
     sizes:
-      - {name: small, cpu: 7, memory: 30Gi, disk: 50Gi}
-      - {name: large, cpu: 14, memory: 60Gi, disk: 200Gi}
+      - {name: small, cpu: 6, memory: 30Gi, disk: 50Gi}
+      - {name: large, cpu: 12, memory: 60Gi, disk: 200Gi}
     # For data sets and checkpoints, create a PersistentVolumeClaim in society-runs and name it here. Each wearer gets its own folder of it as
     # /data. Runs go only to the machines that can mount it, so it needs the access mode ReadWriteMany for all of them to work at once.
     # volume: training

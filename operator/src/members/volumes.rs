@@ -25,11 +25,11 @@ const PERIOD: Duration = Duration::from_secs(30);
 const PERMISSION_HINT: &str = "run `hatrack manifests runs | kubectl apply -f -` with this version";
 
 /// What limits the nodes of a claim.
-#[derive(Debug, Default, PartialEq)]
+#[derive(Debug, Default)]
 struct Claim {
-    is_missing: bool,
+    /// Without the name and the nodes.
+    status: VolumeStatus,
     is_bound: bool,
-    is_exclusive: bool,
     affinity: Option<NodeSelector>,
 }
 
@@ -105,32 +105,30 @@ impl Claim {
     /// An unbound claim may end up on the node of its first run, so it is exclusive until then. After that, Kubernetes enforces the access mode
     /// only for a volume that it attaches, and not for a folder or NFS.
     fn of(claim: Option<PersistentVolumeClaim>, volume: Option<PersistentVolume>) -> Self {
+        let mut status = VolumeStatus::default();
         let Some(claim) = claim.filter(|claim| claim.metadata.deletion_timestamp.is_none()) else {
-            return Self { is_missing: true, ..Self::default() };
+            status.missing = true;
+            return Self { status, ..Self::default() };
         };
+
         let volume = volume.and_then(|volume| volume.spec);
         let modes = volume.as_ref().map_or_else(|| claim.spec?.access_modes, |volume| volume.access_modes.clone());
-        let is_shared = modes.iter().flatten().any(|mode| mode.ends_with("Many"));
+        let has_mode = |end: &str| modes.iter().flatten().any(|mode| mode.ends_with(end));
         let is_attached = volume.as_ref().is_none_or(|it| it.csi.is_some() || it.iscsi.is_some() || it.fc.is_some());
+        status.single_pod = has_mode("OncePod");
+        status.exclusive = status.single_pod || (is_attached && !has_mode("Many"));
 
-        Self {
-            is_missing: false,
-            is_bound: volume.is_some(),
-            is_exclusive: is_attached && !is_shared,
-            affinity: volume.and_then(|volume| volume.node_affinity?.required),
-        }
+        Self { status, is_bound: volume.is_some(), affinity: volume.and_then(|volume| volume.node_affinity?.required) }
     }
 
     fn status(&self, name: &str, members: &Members) -> VolumeStatus {
         let matching = |affinity| members.iter().filter(move |(name, member)| member.matches(name, affinity));
         let nodes = self.affinity.as_ref().map(|affinity| matching(affinity).map(|(name, _)| name.clone()));
 
-        let mut status = VolumeStatus::default();
+        let mut status = self.status.clone();
         name.clone_into(&mut status.claim);
-        status.missing = self.is_missing;
         status.nodes =
             nodes.map(|names| names.filter(|name| hatrack_api::cluster_node::check_name(name).is_ok()).collect());
-        status.exclusive = self.is_exclusive;
         status
     }
 }
@@ -147,12 +145,13 @@ mod tests {
             let spec = json!({"accessModes": [mode]});
             let volume = source
                 .map(|(kind, source)| from_value(json!({"spec": {"accessModes": [mode], kind: source}})).unwrap());
-            Claim::of(Some(from_value(json!({"spec": spec})).unwrap()), volume).is_exclusive
+            Claim::of(Some(from_value(json!({"spec": spec})).unwrap()), volume).status.exclusive
         };
         let longhorn = || Some(("csi", json!({"driver": "driver.longhorn.io", "volumeHandle": "a"})));
 
         assert!(is_exclusive("ReadWriteOnce", None) && is_exclusive("ReadWriteOnce", longhorn()));
         assert!(!is_exclusive("ReadWriteMany", None) && !is_exclusive("ReadWriteMany", longhorn()));
+        assert!(is_exclusive("ReadWriteOncePod", Some(("hostPath", json!({"path": "/"})))));
         assert!(!is_exclusive("ReadWriteOnce", Some(("nfs", json!({"server": "nas", "path": "/"})))));
     }
 }

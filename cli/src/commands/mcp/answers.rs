@@ -20,6 +20,7 @@ use crate::cluster::kind::{Kind, Namespaced};
 use crate::cluster::request::HatRequest;
 use crate::commands::proposal::create::{self, Draft};
 use crate::commands::{release, signal, wear, why};
+use crate::forecast::start::Effort;
 use crate::history;
 use crate::identity::{self, Identity};
 use crate::view::resources::Resource;
@@ -114,13 +115,15 @@ pub async fn wear(cluster: &Cluster, options: &IdentityOptions, asked: Wear) -> 
     let request = HatRequest {
         namespace,
         hat: name,
-        term: term.map(|term| wear::request::granted_term(&hat, term)).transpose()?,
+        term: wear::request::granted_term(cluster, &hat, term).await?,
         spiffe_id: me.spiffe_id,
         account: me.account,
         ..HatRequest::default()
     };
     let (binding, _) = wear::ask(cluster, &request).await?;
-    let start = wear::start::expected(cluster, &binding).await.map(|start| wear::start::sentence(&binding, &start));
+    let start = wear::start::expected(cluster, &binding, Effort::Quick)
+        .await
+        .map(|start| wear::start::sentence(&binding.spec.hat, &start));
     let start = start.map(|sentence| format!("\n{}", quote(&sentence, MAX_QUOTED))).unwrap_or_default();
     Ok(format!("{} is {}{}{start}", binding.key(), bindings::phase(&binding), reason(&binding)))
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use hatrack_api::hat_binding::DeviceCount;
 use hatrack_api::{Hat, HatBindingSpec};
 use hatrack_hats::placement::needs;
+use hatrack_hats::throttles::Limits;
 use jiff::SignedDuration;
 use kube::ResourceExt;
 
@@ -30,7 +31,7 @@ pub async fn of(
         spiffe_id: me.spiffe_id,
         account: me.account,
         devices: granted_counts(&hat, options.devices.clone())?,
-        term: options.term.map(|term| granted_term(&hat, term)).transpose()?,
+        term: granted_term(cluster, &hat, options.term).await?,
         ..HatRequest::default()
     };
     Ok((hat, request))
@@ -54,14 +55,27 @@ fn granted_counts(hat: &Hat, mut counts: Vec<DeviceCount>) -> Result<Vec<DeviceC
     Err(CommandError::refused(reason, hint))
 }
 
-/// The seconds of a term. Refuses one that is longer than that of the hat.
-pub fn granted_term(hat: &Hat, term: Duration) -> Result<i64, CommandError> {
+/// The seconds of a term. Refuses one that is longer than that of the hat, or that would be over before the warmup is.
+pub async fn granted_term(cluster: &Cluster, hat: &Hat, term: Option<Duration>) -> anyhow::Result<Option<i64>> {
+    let Some(term) = term else { return Ok(None) };
     let seconds = term.as_secs().max(1).try_into().unwrap_or(i64::MAX);
-    let Some(most) = hat.spec.term_seconds.filter(|most| (1..seconds).contains(most)) else { return Ok(seconds) };
+    let words = |seconds| format!("{:#}", SignedDuration::from_secs(seconds)).replace(' ', "");
+    let name = hat.name_any();
 
-    let most = format!("{:#}", SignedDuration::from_secs(most)).replace(' ', "");
-    let message = format!("the term of the hat {} is at most {most}", hat.name_any());
-    Err(CommandError::refused(message, format!("ask for at most {most}, or for the whole term")))
+    if let Some(most) = hat.spec.term_seconds.filter(|most| (1..seconds).contains(most)).map(words) {
+        let message = format!("the term of the hat {name} is at most {most}");
+        return Err(CommandError::refused(message, format!("ask for at most {most}, or for the whole term")).into());
+    }
+
+    // A service account may not be allowed to read the policy.
+    let warmup = cluster.policy().await.map_or(0, |policy| Limits::under(Some(hat), Some(&policy)).warmup);
+    if seconds <= warmup {
+        let message = format!("the term would end within the warmup of the hat {name}");
+        return Err(
+            CommandError::refused(message, format!("add its {} to the time that you need", words(warmup))).into()
+        );
+    }
+    Ok(Some(seconds))
 }
 
 /// Refuses a request of which the cluster would drop a part.

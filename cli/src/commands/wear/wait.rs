@@ -18,7 +18,7 @@ use crate::cluster::Cluster;
 use crate::cluster::kind::Kind;
 use crate::cluster::watch::{Change, Watch};
 use crate::errors;
-use crate::forecast::start::Start;
+use crate::forecast::start::{Effort, Start};
 use crate::output::{Printer, style};
 use crate::view::{age, bindings};
 
@@ -31,7 +31,7 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY: Duration = Duration::from_secs(5);
 
 /// Time between two forecasts. Each reads the whole cluster.
-const FORECAST_PERIOD: Duration = Duration::from_mins(5);
+const FORECAST_PERIOD: Duration = Duration::from_mins(15);
 
 type Forecast<'a> = Fuse<LocalBoxFuture<'a, Option<Start>>>;
 
@@ -96,7 +96,7 @@ impl<'a> BindingWatch<'a> {
             let next = tokio::select! {
                 next = self.next() => next?,
                 start = &mut forecast => {
-                    let sentence = start.as_ref().map(|start| start::sentence(&self.known, start)).unwrap_or_default();
+                    let sentence = start.as_ref().map(|start| start::sentence(&self.known.spec.hat, start)).unwrap_or_default();
                     // Nobody plugs in a larger machine while a run waits. What is missing later may come back.
                     if told.is_none() && self.known.spec.run.is_some() && matches!(start, Some(Start::Never(_))) {
                         return Ok(WaitResult::NotGranted(sentence));
@@ -146,7 +146,7 @@ impl<'a> BindingWatch<'a> {
 
         async move {
             sleep(pause).await;
-            start::expected(cluster, &binding).await
+            start::expected(cluster, &binding, Effort::Thorough).await
         }
         .boxed_local()
         .fuse()

@@ -138,6 +138,8 @@ impl Advisor<'_> {
             )
         } else if let Some(expression) = failing {
             format!("correct the expression `{expression}` {}; `has()` checks for a field that can be absent", edit())
+        } else if let Some(advice) = self.maintenance() {
+            advice
         } else if let Some(node) = &self.binding.spec.node_name {
             format!(
                 "make {node} fit (see `hatrack nodes {node} -o wide{option}`), or run `hatrack release {}{option}` and request the hat for another node",
@@ -210,6 +212,20 @@ impl Advisor<'_> {
         } else {
             first(Lack::Volume).map(|_| format!("the volume of {hat} belongs to other machines: make one of them fit, or give the hat a volume that all can mount"))
         }
+    }
+
+    /// The remedy if a node would do that is cordoned, or whose devices are out of order.
+    fn maintenance(&self) -> Option<String> {
+        let option = cluster_option(self.folder);
+        let advice = |(node, fit): &NodeFit| match fit.as_ref().err()? {
+            Misfit::Cordoned => Some(format!("{node} takes hats again after `hatrack node uncordon {node}{option}`")),
+            Misfit::Unusable { .. } => {
+                Some(format!("repair the devices of {node}; `hatrack devices {node}{option}` shows what is wrong"))
+            }
+            _ => None,
+        };
+
+        self.nodes.iter().find_map(advice).filter(|_| never(self.world, self.uid, self.now).is_none())
     }
 
     /// Whether a node might fit if it had a tunnel.

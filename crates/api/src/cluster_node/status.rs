@@ -53,6 +53,11 @@ pub struct ClusterNodeStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub runs: Option<bool>,
 
+    /// Percentage of the threads that other pods take, by the configuration of the machine. `spec.reserved.cpu` overrides it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0, max = 100))]
+    pub reserved_cpu_percent: Option<i32>,
+
     /// Who gives out the GPUs, by the configuration of the machine. Absent means `hats`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gpu_allocator: Option<GpuAllocator>,

@@ -109,6 +109,7 @@ impl Backend for Remote<'_> {
         // That of the new system: the old one may have none.
         let trial = format!("{}/sw/bin/hatrack-trial", to.path);
         match action {
+            Action::CordonHats => self.cluster.cordon_hats(&host.name).await,
             Action::Cordon => self.cluster.set_cordon(&host.name, true).await,
             Action::Uncordon => self.cluster.set_cordon(&host.name, false).await,
             Action::Drain => self.drain(&host.name).await,

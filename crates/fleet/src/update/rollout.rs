@@ -36,6 +36,8 @@ pub trait Backend {
 
 #[derive(Debug, Clone, Copy)]
 pub enum Action<'a> {
+    /// Keeps new hats away. Pods still come, because a run that has just got its hat needs one.
+    CordonHats,
     Cordon,
     Drain,
     Snapshot(&'a str),
@@ -190,15 +192,16 @@ impl<'a, S: Backend> Rollout<'a, S> {
         let mut baseline = self.take_stock(change).await?;
         self.away.borrow_mut().insert(name);
         if change.drains() {
-            self.retry(name, || self.backend.act(change, Action::Cordon)).await.context("cannot cordon it")?;
+            self.retry(name, || self.backend.act(change, Action::CordonHats)).await.context("cannot cordon it")?;
             if self.await_runs(name).await? {
-                // Hours may have passed.
+                // Hours may have passed. A snapshot that old would start ended runs again, which is worse than a cordon.
                 if change.stores {
                     self.await_volumes(change).await?;
                 }
                 baseline = self.take_stock(change).await?;
             }
             self.backend.show(name, "draining");
+            self.retry(name, || self.backend.act(change, Action::Cordon)).await.context("cannot cordon it")?;
             self.backend.act(change, Action::Drain).await.context("the drain did not end")?;
         }
         // Minutes may have passed, and an operation may have rebooted it.

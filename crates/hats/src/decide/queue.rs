@@ -122,15 +122,15 @@ impl Queue {
 }
 
 impl Iterator for Queue {
-    type Item = (Turn, Waiting);
+    type Item = Waiting;
 
     fn next(&mut self) -> Option<Self::Item> {
         if let Some(position) = self.last.take() {
             self.push_head(position);
         }
 
-        let Reverse((turn, position)) = self.heads.pop()?;
+        let Reverse((_, position)) = self.heads.pop()?;
         self.last = Some(position);
-        Some((turn, self.lines[position].requests.pop_front()?))
+        self.lines[position].requests.pop_front()
     }
 }

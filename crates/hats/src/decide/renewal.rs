@@ -5,7 +5,6 @@
 
 use std::collections::HashSet;
 
-use hatrack_api::hat::SuccessionPolicy;
 use hatrack_api::hat_binding::{HatBinding, Phase};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
@@ -16,43 +15,50 @@ use crate::objects::status_of;
 use crate::placement::backfill::delays_nobody;
 use crate::probation::Verdicts;
 use crate::succession;
-use crate::turns::{Class, Standing};
+use crate::turns::{Class, goes_before_renewal};
 use crate::types::SharingRule;
 use crate::world::room::Usage;
-use crate::world::{Holding, Id, NodeView, World};
+use crate::world::{Id, NodeView, World};
+
+/// What becomes of a hat at the end of its term.
+pub(super) enum Renewal {
+    Granted,
+    /// For this reason, although the hat renews.
+    Refused(&'static str),
+    /// The binding has no claim to another term.
+    None,
+}
 
 impl Decision {
-    pub(super) fn may_renew(&mut self, id: &Id, binding: &HatBinding) -> bool {
-        if !self.is_renewable(id, binding) {
-            return false;
-        }
-        if self.world.waiting.is_empty() {
-            return true;
-        }
+    pub(super) fn renewal(&mut self, id: &Id, binding: &HatBinding) -> Renewal {
+        let node = status_of(binding).node_name.as_ref().and_then(|name| self.world.node(name));
 
-        match Class::of(&self.world, binding).filter(|_| self.world.is_fair()) {
-            Some(class @ Class::Devices(_)) => self.renews_in_turn(id, binding, class),
-            Some(Class::Cores) => !self.blocks_a_request(id, binding) && self.renews_in_turn(id, binding, Class::Cores),
-            None => !self.blocks_a_request(id, binding),
+        if !self.is_renewable(id, binding) {
+            Renewal::None
+        } else if node.is_some_and(NodeView::is_cordoned) && self.world.rules.shares_by(SharingRule::Cordon) {
+            Renewal::Refused("its node is cordoned")
+        } else if self.world.waiting.is_empty() || self.is_in_nobodys_way(id, binding) {
+            Renewal::Granted
+        } else {
+            Renewal::Refused("it is the turn of another request")
         }
     }
 
     fn is_renewable(&self, id: &Id, binding: &HatBinding) -> bool {
-        let status = status_of(binding);
-        let node = status.node_name.as_ref().and_then(|name| self.world.node(name));
-        let is_cordoned = node.is_some_and(NodeView::is_cordoned) && self.world.rules.shares_by(SharingRule::Cordon);
-        let renews = self.world.hat(&binding.spec.hat).is_some_and(|hat| {
-            hat.metadata.deletion_timestamp.is_none() && succession::policy(hat) == SuccessionPolicy::Renew
-        });
-
-        renews
-            && status.phase == Phase::Active
-            && binding.spec.term_seconds.is_none()
-            && !is_cordoned
+        self.world.hat(&binding.spec.hat).is_some_and(|hat| succession::renews(hat, binding))
+            && status_of(binding).phase == Phase::Active
             && self.world.unreadable_binding(id).is_none()
             && Verdicts::on_wearer_of(&self.world, binding).probation(self.now.wall).is_none()
             && self.world.policy.is_some()
             && self.may_be_active(id, binding)
+    }
+
+    fn is_in_nobodys_way(&mut self, id: &Id, binding: &HatBinding) -> bool {
+        match Class::of(&self.world, binding).filter(|_| self.world.is_fair()) {
+            Some(Class::Devices(_)) => self.renews_in_turn(id, binding),
+            Some(Class::Cores) => !self.blocks_a_request(id, binding) && self.renews_in_turn(id, binding),
+            None => !self.blocks_a_request(id, binding),
+        }
     }
 
     /// Whether a request for the hat would be admitted if this binding ended, and only then.
@@ -83,7 +89,7 @@ impl Decision {
         [with, without]
     }
 
-    fn renews_in_turn(&mut self, id: &Id, binding: &HatBinding, class: Class) -> bool {
+    fn renews_in_turn(&mut self, id: &Id, binding: &HatBinding) -> bool {
         let status = status_of(binding);
         let Some(node) = &status.node_name else { return !self.blocks_a_request(id, binding) };
         let usage = Usage { ends: self.end_of_term(binding), ..Usage::of(status) };
@@ -98,38 +104,42 @@ impl Decision {
         }
 
         let [with, without] = self.with_and_without(id, binding).map(|world| self.after_turns(world));
-        let ahead = self.waiting_ahead(binding, class, &with);
-        if ahead.iter().any(|request| !without.waiting.contains(&request.key)) {
+        let ahead = self.waiting_ahead(binding, &with.world);
+        if ahead.iter().any(|request| !without.world.waiting.contains(&request.key)) {
             return false;
         }
 
         let mut shapes = HashSet::new();
-        let passed = ahead.into_iter().filter(|request| self.is_promisable(request) && shapes.insert(request.shape()));
-        let mut passed: Vec<Waiting> = passed.collect();
-        while self.reserve_for_one_of(&mut passed, node, &usage) {}
+        let eligible =
+            ahead.into_iter().filter(|request| without.is_promisable(request) && shapes.insert(request.shape()));
+        let (passed, held): (Vec<_>, Vec<_>) = eligible.partition(|request| self.is_promisable(request));
 
+        // These need the place of this wearer first, and then the devices of others.
+        if held.iter().any(|request| {
+            self.is_delayed(request, binding, node, &usage) && without.reservation_for(request).is_some()
+        }) {
+            return false;
+        }
+
+        let mut passed = passed.into_iter().filter_map(|request| self.passed(request)).collect();
+        while self.reserve_for_one_of(&mut passed, binding, node, &usage) {}
         !delays_somebody(self)
     }
 
-    /// A world after all requests that fit have been admitted.
-    fn after_turns(&self, world: World) -> World {
+    /// A trial in which all requests that fit have been admitted.
+    fn after_turns(&self, world: World) -> Self {
         let mut trial = Self::new(world, self.world.rules, self.now, usize::MAX);
         trial.start_reserved();
         trial.take_turns(Queue::new(&trial.world, trial.world.waiting.iter(), self.now.wall));
 
-        trial.world
+        trial
     }
 
     /// The requests that still wait in the world `after`, and whose turn comes before the renewal of a binding.
-    fn waiting_ahead(&self, binding: &HatBinding, class: Class, after: &World) -> Vec<Waiting> {
-        let wearer = &binding.spec.wearer.spiffe_id;
-        let own = class.amount(Holding { bindings: 1, devices: status_of(binding).devices.len() });
-        let held = Standing::of(after, wearer, class, self.now.wall).held.saturating_sub(own);
+    fn waiting_ahead(&self, binding: &HatBinding, after: &World) -> Vec<Waiting> {
+        let queue = Queue::new(after, after.waiting.iter(), self.now.wall);
+        let ahead = queue.filter(|request| goes_before_renewal(after, &request.binding, binding));
 
-        let ahead = Queue::new(after, after.waiting.iter(), self.now.wall).filter(|(turn, request)| {
-            let spec = &request.binding.spec;
-            turn.held <= held || spec.hat == binding.spec.hat || spec.wearer.spiffe_id == *wearer
-        });
-        ahead.filter_map(|(_, request)| Waiting::of(&self.world, &request.key)).collect()
+        ahead.filter_map(|request| Waiting::of(&self.world, &request.key)).collect()
     }
 }

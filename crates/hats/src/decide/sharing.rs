@@ -1,14 +1,18 @@
 //! Fair sharing: admits the requests for devices by turns, and reserves a node for one that would be passed.
 //!
 //! A request with a reservation goes first. The others follow in the order of the [`Queue`]. If one of them is about to take what an earlier one
-//! waits for, the earlier one gets a reservation first, unless its class has one already. A reservation is made only then, so that it does not
-//! put the next request of a sweep before a wearer who arrives later.
+//! waits for, the earlier one gets a reservation first. It is made only then, so that it does not put the next request of a sweep before a
+//! wearer who arrives later.
+//!
+//! Reservations are kept few, so that few devices idle. A new one must be earlier than all others of its class, or be for a wearer who would even
+//! then have no more than the one who passes it.
 //!
 //! This step only admits. The step that follows says what holds the other requests.
 
 use std::collections::HashSet;
 
 use hatrack_api::hat_binding::{HatBinding, HatBindingStatus, Reservation};
+use jiff::Timestamp;
 
 use super::queue::{Queue, Waiting};
 use super::{Admission, Decision, assess, known};
@@ -16,14 +20,21 @@ use crate::action::Action;
 use crate::objects::{created, status_of};
 use crate::placement::backfill::best_reservation;
 use crate::placement::demand::Demand;
-use crate::placement::has_failing_expression;
+use crate::placement::{device_count, has_failing_expression};
 use crate::request::Request;
 use crate::reservations::can_be_promised;
 use crate::throttles::admit;
-use crate::turns::Class;
+use crate::turns::{Class, held_by_wearer_of};
 use crate::types::{Held, Rule, SharingRule};
 use crate::world::room::{Usage, stuck_at};
-use crate::world::{Id, NodeView, QueueKey};
+use crate::world::{Holding, Id, QueueKey};
+
+/// A request that lacks only room, and that later ones are about to pass.
+pub(super) struct Passed {
+    request: Waiting,
+    /// Whether its reservation could be the earliest of its class.
+    may_be_first: bool,
+}
 
 impl Decision {
     /// Requests that are not queued found no place before, and nothing has changed for them.
@@ -94,7 +105,9 @@ impl Decision {
         for id in self.reserved() {
             let Some(binding) = self.live(&id) else { continue };
             let request = Waiting::of(&self.world, &(created(&binding.metadata), id.clone()));
-            let wanted = request.filter(|it| self.may_reserve(it)).and_then(|it| self.reservation_for(&it));
+            let wanted = request
+                .filter(|it| self.world.is_fair() && self.is_promisable(it))
+                .and_then(|it| self.reservation_for(&it));
 
             if wanted != status_of(&binding).reservation {
                 self.set_reservation(&id, &binding, wanted);
@@ -104,10 +117,10 @@ impl Decision {
 
     pub(super) fn take_turns(&mut self, mut queue: Queue) {
         // One request of each shape that lacks only room.
-        let mut passed: Vec<Waiting> = vec![];
+        let mut passed: Vec<Passed> = vec![];
         let mut placeless = HashSet::new();
 
-        while let Some((_, request)) = queue.next().filter(|_| self.answers_left > 0) {
+        while let Some(request) = queue.next().filter(|_| self.answers_left > 0) {
             if !placeless.is_empty() && placeless.contains(&request.shape()) {
                 continue;
             }
@@ -120,9 +133,7 @@ impl Decision {
                 }
                 Err(held) if held.rule == Rule::Unschedulable && self.is_promisable(&request) => {
                     placeless.insert(request.shape());
-                    if self.reserving(request.class).next().is_none() && self.reservation_for(&request).is_some() {
-                        passed.push(request);
-                    }
+                    passed.extend(self.passed(request));
                 }
                 Err(_) => {}
             }
@@ -130,7 +141,7 @@ impl Decision {
     }
 
     /// Assesses a request, after those that it would pass have got their reservations.
-    fn assess_in_turn(&mut self, request: &Waiting, passed: &mut Vec<Waiting>) -> Result<Admission, Held> {
+    fn assess_in_turn(&mut self, request: &Waiting, passed: &mut Vec<Passed>) -> Result<Admission, Held> {
         self.world.rank(&request.binding.spec.hat);
 
         loop {
@@ -140,44 +151,79 @@ impl Decision {
             };
 
             let usage = Usage { devices: placement.devices.clone(), resources: admission.resources, ends: None };
-            if !self.reserve_for_one_of(passed, &placement.node, &usage) {
+            if !self.reserve_for_one_of(passed, &request.binding, &placement.node, &usage) {
                 return Ok(admission);
             }
         }
     }
 
-    /// Makes a reservation for the first of these requests that a usage of a node would delay. Returns whether it did.
-    pub(super) fn reserve_for_one_of(&mut self, passed: &mut Vec<Waiting>, node: &str, usage: &Usage) -> bool {
-        passed.retain(|request| self.reserving(request.class).next().is_none());
+    /// `None` if no end of a term makes room for the request.
+    pub(super) fn passed(&self, request: Waiting) -> Option<Passed> {
+        let reservation = self.reservation_for(&request)?;
 
-        while let Some(position) = passed.iter().position(|request| self.is_delayed(request, node, usage)) {
-            let request = passed.remove(position);
-            let reservation = self.may_reserve(&request).then(|| self.reservation_for(&request)).flatten();
-            if reservation.is_some() {
-                self.set_reservation(request.id(), &request.binding, reservation);
-                return true;
+        Some(Passed { may_be_first: self.is_first(&request, &reservation), request })
+    }
+
+    /// Makes a reservation for the first of these requests that a binding would delay with a usage of a node. Returns whether it did.
+    pub(super) fn reserve_for_one_of(
+        &mut self,
+        passed: &mut Vec<Passed>,
+        by: &HatBinding,
+        node: &str,
+        usage: &Usage,
+    ) -> bool {
+        loop {
+            let is_due = |it: &Passed| {
+                (it.may_be_first || self.stays_behind(&it.request, by)) && self.is_delayed(&it.request, by, node, usage)
+            };
+            let Some(position) = passed.iter().position(is_due) else { return false };
+
+            let request = &passed[position].request;
+            match self.reservation_for(request).filter(|_| self.is_promisable(request)) {
+                Some(found) if self.is_first(request, &found) || self.stays_behind(request, by) => {
+                    let Passed { request, .. } = passed.remove(position);
+                    self.set_reservation(request.id(), &request.binding, Some(found));
+                    return true;
+                }
+                Some(_) => passed[position].may_be_first = false,
+                None => _ = passed.remove(position),
             }
         }
-        false
     }
 
-    fn is_delayed(&self, request: &Waiting, node: &str, usage: &Usage) -> bool {
+    pub(super) fn is_delayed(&self, request: &Waiting, by: &HatBinding, node: &str, usage: &Usage) -> bool {
         let found = self.demand(request).zip(self.world.node(node));
 
-        found.is_some_and(|(demand, node)| demand.is_delayed_by(&self.world, node, usage))
+        found.is_some_and(|(demand, node)| {
+            demand.is_delayed_by(&self.world, node, usage) || demand.needs_the_volume_of(&self.world, by)
+        })
     }
 
-    /// The requests of a class that have a reservation.
-    fn reserving(&self, class: Class) -> impl Iterator<Item = &Id> {
-        let all = self.world.reservations();
+    /// The requests that have a reservation in a class, each with its start.
+    fn reserved_in(&self, class: Class) -> impl Iterator<Item = (&HatBinding, Timestamp)> {
+        let all = self.world.reservations().map(|(_, binding, reservation)| (binding, reservation.starts_by.0));
 
-        all.filter(move |(_, binding, _)| Class::of(&self.world, binding) == Some(class)).map(|(id, ..)| id)
+        all.filter(move |(binding, _)| Class::of(&self.world, binding) == Some(class))
     }
 
-    fn may_reserve(&self, request: &Waiting) -> bool {
-        self.world.is_fair()
-            && self.reserving(request.class).all(|id| id == request.id())
-            && self.is_promisable(request)
+    fn is_first(&self, request: &Waiting, reservation: &Reservation) -> bool {
+        self.reserved_in(request.class).all(|(_, other)| reservation.starts_by.0 < other)
+    }
+
+    /// Whether the wearer of a request, with that and all its reservations, would hold no more than the wearer of another binding does.
+    fn stays_behind(&self, request: &Waiting, other: &HatBinding) -> bool {
+        let world = &self.world;
+        let amount = |binding: &HatBinding| {
+            let devices = world.hat(&binding.spec.hat).map_or(0, |hat| device_count(&hat.spec, &binding.spec));
+            request.class.amount(Holding { bindings: 1, devices })
+        };
+
+        let reserved = self.reserved_in(request.class).map(|(binding, _)| binding);
+        let own = reserved.filter(|binding| binding.spec.wearer.spiffe_id == request.binding.spec.wearer.spiffe_id);
+        let wanted: usize = own.chain([&*request.binding]).map(amount).sum();
+
+        Class::of(world, other) == Some(request.class)
+            && held_by_wearer_of(world, &request.binding) + wanted <= held_by_wearer_of(world, other)
     }
 
     /// Whether no rule holds a request, now or when its node is free.
@@ -191,7 +237,7 @@ impl Decision {
             && admit(world.rules, &request).is_ok()
     }
 
-    fn reservation_for(&self, request: &Waiting) -> Option<Reservation> {
+    pub(super) fn reservation_for(&self, request: &Waiting) -> Option<Reservation> {
         let demand = self.demand(request).filter(|demand| !has_failing_expression(&self.world, demand))?;
 
         best_reservation(&self.world, &demand)
@@ -207,11 +253,13 @@ impl Decision {
         self.act(Action::SetStatus { binding: id.to_string(), status: Box::new(status) });
     }
 
-    /// Looks at a reservation again when a hat on its node has been stopping for too long.
+    /// Looks at a reservation again when a hat has been stopping for too long.
     pub(super) fn wake_when_stuck(&mut self, binding: &HatBinding) {
-        let node = status_of(binding).reservation.as_ref().and_then(|it| self.world.node(&it.node_name));
-        let times = node.into_iter().flat_map(NodeView::stopping).filter_map(|(_, hat)| stuck_at(hat));
+        if status_of(binding).reservation.is_none() {
+            return;
+        }
 
+        let times = self.world.stopping_hats().filter_map(stuck_at);
         if let Some(time) = times.filter(|time| *time > self.now.wall).min() {
             self.wake_at(time);
         }

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use hatrack_api::HatBinding;
 use hatrack_api::hat_binding::Reservation;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -10,8 +11,11 @@ use super::demand::{Demand, Offer, unavailable};
 use crate::explain::{Lack, Misfit};
 use crate::moment::Moment;
 use crate::objects::{name_of, status_of};
+use crate::request::Limits;
+use crate::succession;
+use crate::turns::goes_before_renewal;
 use crate::types::{Rule, SharingRule};
-use crate::world::room::{Room, Usage};
+use crate::world::room::{Room, Usage, When};
 use crate::world::{Id, NodeView, World};
 
 /// What a request would get on a node now without delaying a reservation, or why it does not fit.
@@ -26,7 +30,8 @@ pub(super) fn check(world: &World, demand: &Demand<'_>, node: &NodeView) -> Resu
     let Some((other, at)) = delayed(&offer) else { return Ok(offer) };
 
     // The best devices may be those that the other request needs, while there are some that it does not.
-    let needed = other.offer(world, node, &room_at(node, at, None, demand.now)).map(|offer| offer.devices);
+    let services = services_beside(world, &other, node, at);
+    let needed = other.offer(world, node, &room_at(node, at, &services, None, demand.now)).map(|offer| offer.devices);
     let needed = needed.unwrap_or_default();
     room.devices.to_mut().retain(|index| !needed.contains(&node.devices()[*index].name));
 
@@ -52,10 +57,34 @@ fn delayed<'a>(
     }
 
     reserved_on(world, node, id, now).find(|(other, at)| {
+        let room = || {
+            let mut services = services_beside(world, other, node, *at);
+            services.retain(|service| *service != id);
+            room_at(node, *at, &services, Some(usage), now)
+        };
+
         usage.ends.is_none_or(|ends| ends > *at)
             && other.is_delayed_by(world, node, usage)
-            && other.offer(world, node, &room_at(node, *at, Some(usage), now)).is_err()
+            && other.offer(world, node, &room()).is_err()
     })
+}
+
+/// The bindings on a node that renew although a request waits, so that the ends of their terms free nothing for it.
+fn services<'n>(world: &World, demand: &Demand<'_>, node: &'n NodeView) -> Vec<&'n Id> {
+    let outlasts = |worn: &HatBinding| {
+        world.hat(&worn.spec.hat).is_some_and(|hat| succession::renews(hat, worn))
+            && !goes_before_renewal(world, demand.binding, worn)
+    };
+
+    node.bindings().filter(|id| world.bound(id).is_some_and(outlasts)).collect()
+}
+
+/// The same for a request that has a reservation. If that cannot be kept beside them, they give way, because a promise goes first.
+fn services_beside<'n>(world: &World, reserved: &Demand<'_>, node: &'n NodeView, at: Timestamp) -> Vec<&'n Id> {
+    let found = services(world, reserved, node);
+    let fits = || reserved.offer(world, node, &room_at(node, at, &found, None, reserved.now)).is_ok();
+
+    if found.is_empty() || fits() { found } else { vec![] }
 }
 
 /// The requests for which a node is reserved, except `id`, each with the time from which it needs the node.
@@ -75,11 +104,12 @@ fn reserved_on<'a>(
     })
 }
 
-/// What is free on a node at a time, if each hat ends with its term, and one more stays.
-fn room_at(node: &NodeView, time: Timestamp, more: Option<&Usage>, now: Moment) -> Room<'static> {
-    let staying: Vec<_> = node.usages(now.wall).filter(|usage| usage.ends.is_none_or(|ends| ends > time)).collect();
+/// What is free on a node at a time, if each hat but the services ends with its term, and one more stays.
+fn room_at(node: &NodeView, time: Timestamp, services: &[&Id], more: Option<&Usage>, now: Moment) -> Room<'static> {
+    let usages = node.usages(now.wall, services);
+    let staying: Vec<_> = usages.filter(|usage| usage.ends.is_none_or(|ends| ends > time)).collect();
 
-    node.room_beside(staying.iter().map(Cow::as_ref).chain(more))
+    node.room_beside(staying.iter().map(Cow::as_ref).chain(more), When::At(time))
 }
 
 /// The reservation that a request should have: the one that it has, unless another is earlier or it cannot be kept. `None` if no end of a term
@@ -88,22 +118,33 @@ pub(crate) fn best_reservation(world: &World, demand: &Demand<'_>) -> Option<Res
     let kept = status_of(demand.binding).reservation.as_ref().filter(|known| {
         let latest = known.starts_by.0.max(demand.now.wall);
         let node = world.node(&known.node_name).filter(|node| node.is_registered());
-        node.is_some_and(|node| earliest_on(world, demand, node, latest).is_some())
+        node.is_some_and(|node| earliest_on(world, demand, node, &[], latest).is_some())
     });
 
     let mut best: Option<(Timestamp, u128, &str)> = None;
     for (name, node) in demand.nodes(world) {
         let latest = best.map(|(at, ..)| at).or(kept.map(|kept| kept.starts_by.0)).unwrap_or(Timestamp::MAX);
-        let found = earliest_on(world, demand, node, latest).map(|(at, offer)| (at, offer.score.size, name));
-        best = best.into_iter().chain(found).min();
+        let found = earliest_on(world, demand, node, &services(world, demand, node), latest);
+        best = best.into_iter().chain(found.map(|(at, offer)| (at, offer.score.size, name))).min();
     }
 
     let earlier = best.filter(|(at, ..)| kept.is_none_or(|kept| *at < kept.starts_by.0));
-    earlier.map(|(at, _, name)| Reservation::new(name.to_owned(), Time(at))).or_else(|| kept.cloned())
+    let mut reservation =
+        earlier.map(|(at, _, name)| Reservation::new(name.to_owned(), Time(at))).or_else(|| kept.cloned())?;
+
+    let warmup = Limits::in_world(world, world.hat(&demand.binding.spec.hat)).warmup;
+    reservation.warmup_seconds = (warmup > 0).then_some(warmup);
+    Some(reservation)
 }
 
 /// The first time up to `latest` at which a node has room for a request. Two requests that compete never reserve one node.
-fn earliest_on(world: &World, demand: &Demand<'_>, node: &NodeView, latest: Timestamp) -> Option<(Timestamp, Offer)> {
+fn earliest_on(
+    world: &World,
+    demand: &Demand<'_>,
+    node: &NodeView,
+    services: &[&Id],
+    latest: Timestamp,
+) -> Option<(Timestamp, Offer)> {
     let now = demand.now;
     let wanted = demand.requirements.count();
     if node.devices().len() < wanted
@@ -113,8 +154,11 @@ fn earliest_on(world: &World, demand: &Demand<'_>, node: &NodeView, latest: Time
         return None;
     }
 
-    let ends = node.usages(now.wall).filter_map(|usage| Some((usage.ends?.max(now.wall), usage.devices.len())));
-    let mut ends: Vec<(Timestamp, usize)> = ends.chain([(now.wall, 0)]).filter(|(at, _)| *at <= latest).collect();
+    let ends =
+        node.usages(now.wall, services).filter_map(|usage| Some((usage.ends?.max(now.wall), usage.devices.len())));
+    let unmounts = demand.volume().into_iter().flat_map(|volume| &volume.holders).filter_map(|(_, ends)| *ends);
+    let others = unmounts.chain([now.wall]).map(|at| (at.max(now.wall), 0));
+    let mut ends: Vec<(Timestamp, usize)> = ends.chain(others).filter(|(at, _)| *at <= latest).collect();
     ends.sort_unstable();
 
     let mut free = node.available(true).len();
@@ -122,7 +166,7 @@ fn earliest_on(world: &World, demand: &Demand<'_>, node: &NodeView, latest: Time
         let at = together.first()?.0;
         free += together.iter().map(|(_, devices)| devices).sum::<usize>();
 
-        let offer = (free >= wanted).then(|| demand.offer(world, node, &room_at(node, at, None, now)));
+        let offer = (free >= wanted).then(|| demand.offer(world, node, &room_at(node, at, services, None, now)));
         Some((at, offer?.ok()?))
     })
 }

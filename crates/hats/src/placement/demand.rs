@@ -9,7 +9,7 @@ use jiff::Timestamp;
 
 use super::fit::{Fit, HatRequirements, Score, fit};
 use super::needs::{granted_size, term};
-use super::run_demand::RunDemand;
+use super::run_demand::{RunDemand, Volume};
 use super::volume;
 use crate::explain::{Lack, Misfit};
 use crate::moment::{Moment, seconds_after};
@@ -52,7 +52,8 @@ impl<'a> Demand<'a> {
         };
 
         let requirements = requirements.of_request(&world.evaluator, spec);
-        let run = size.map(|size| RunDemand { resources: size.resources(), volume: volume::of(world, hat, id) });
+        let run =
+            size.map(|size| RunDemand { resources: size.resources(), volume: volume::of(world, hat, id, now.wall) });
         Ok(Some(Self { id, binding, requirements, run, ends, now }))
     }
 
@@ -86,14 +87,25 @@ impl<'a> Demand<'a> {
             || taken.any(|device| self.requirements.requests(device.class));
         let is_allowed = self.binding.spec.node_name.as_ref().is_none_or(|named| *named == node.name());
 
-        competes && is_allowed && self.offer(world, node, &node.room_beside(std::iter::empty())).is_ok()
+        competes && is_allowed && self.offer(world, node, &node.room_when_idle()).is_ok()
+    }
+
+    /// Whether the request needs a volume that only one node can mount, and the run of another binding has the same.
+    pub fn needs_the_volume_of(&self, world: &World, other: &HatBinding) -> bool {
+        self.volume()
+            .is_some_and(|own| own.status.exclusive && volume::claim_of(world, other) == Some(&own.status.claim))
+    }
+
+    pub fn volume(&self) -> Option<&Volume> {
+        self.run.as_ref()?.volume.as_ref()
     }
 
     /// Whether a node could take the request now if it had the devices, whatever is reserved.
     pub fn is_open(&self, world: &World, node: &NodeView) -> bool {
         unavailable(node, self.id, self.now.steady).is_none()
             && self.lasting_lack(world, node).is_none()
-            && self.present_lack(world, node, node.room(true).resources).is_none()
+            && !self.lacks_pods(world, node)
+            && self.present_lack(world, node, &node.room(true)).is_none()
     }
 
     /// What the request would get of some room on a node, or why that is not enough.
@@ -102,12 +114,14 @@ impl<'a> Demand<'a> {
             Err(misfit) if !misfit.is_about_holders() => return Err(misfit),
             fit => fit,
         };
-        if let Some(lack) = self.lasting_lack(world, node) {
+        if let Some(lack) =
+            self.lasting_lack(world, node).or_else(|| self.lacks_pods(world, node).then_some(Lack::Pods))
+        {
             return Err(lack.into());
         }
 
         let fit = fit?;
-        match self.present_lack(world, node, room.resources) {
+        match self.present_lack(world, node, room) {
             Some(lack) => Err(lack.into()),
             None => Ok(Offer { score: fit.score, devices: fit.devices(node, &room.devices) }),
         }
@@ -138,15 +152,20 @@ impl<'a> Demand<'a> {
         }
     }
 
-    /// What a node with these free resources lacks for the run at present.
-    fn present_lack(&self, world: &World, node: &NodeView, free: Resources) -> Option<Lack> {
+    fn lacks_pods(&self, world: &World, node: &NodeView) -> bool {
+        self.run.is_some()
+            && world.rules.shares_by(SharingRule::Pods)
+            && !node.starts_pods().unwrap_or(!world.awaits_pod_conditions)
+    }
+
+    /// What the run lacks in some room of a node.
+    fn present_lack(&self, world: &World, node: &NodeView, room: &Room<'_>) -> Option<Lack> {
         let run = self.run.as_ref()?;
-        let left = free.minus(run.resources);
+        let left = room.resources.minus(run.resources);
         let counts = world.rules.shares_by(SharingRule::Resources);
 
-        if world.rules.shares_by(SharingRule::Pods) && !node.starts_pods().unwrap_or(!world.awaits_pod_conditions) {
-            Some(Lack::Pods)
-        } else if run.volume.as_ref().is_some_and(|volume| volume.is_held_elsewhere(name_of(&node.node.metadata))) {
+        if run.volume.as_ref().is_some_and(|volume| volume.is_taken(name_of(&node.node.metadata), room.when, self.ends))
+        {
             Some(Lack::FreeVolume)
         } else if counts && left.millicores < 0 {
             Some(Lack::FreeCores)

@@ -58,7 +58,7 @@ fn lasting_misfit(world: &World, demand: &Demand<'_>, node: &NodeView) -> Option
             && i64::try_from(present().count()).is_ok_and(|all| all >= wanted)
     };
 
-    match demand.offer(world, node, &node.room_beside(std::iter::empty())).err()? {
+    match demand.offer(world, node, &node.room_when_idle()).err()? {
         Misfit::Fails { .. } => None,
         Misfit::Unusable { class, .. }
         | Misfit::TooFew { class, .. }
@@ -69,7 +69,7 @@ fn lasting_misfit(world: &World, demand: &Demand<'_>, node: &NodeView) -> Option
         {
             demand.lasting_lack(world, node).map(Misfit::from)
         }
-        misfit if misfit == Lack::Pods.into() || misfit == Lack::FreeVolume.into() => None,
+        misfit if misfit == Lack::Pods.into() => None,
         misfit => Some(misfit),
     }
 }

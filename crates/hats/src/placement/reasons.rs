@@ -60,11 +60,13 @@ impl Reasons {
         }
     }
 
-    /// The reasons of all nodes as text. `check` is called only for those that have changed since the same question was asked.
+    /// The reasons of all nodes as text. `check` is called only for those that have changed since the same question was asked, and for the
+    /// `reserved` ones, whose answers also depend on other nodes.
     pub(super) fn summary<'a>(
         &self,
         question: Question,
         nodes: impl Iterator<Item = &'a Name>,
+        reserved: impl Iterator<Item = Name>,
         check: impl Fn(&str) -> Option<Misfit>,
     ) -> String {
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -78,7 +80,7 @@ impl Reasons {
         });
 
         let counts = &mut known[position];
-        for name in std::mem::take(&mut counts.changed) {
+        for name in std::mem::take(&mut counts.changed).into_iter().chain(reserved) {
             let misfit = check(&name);
             counts.set(name, misfit);
         }

@@ -2,8 +2,10 @@
 
 use hatrack_api::hat::VolumeStatus;
 use hatrack_api::resources::Resources;
+use jiff::Timestamp;
 
 use crate::explain::Lack;
+use crate::world::room::When;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct RunDemand {
@@ -14,8 +16,10 @@ pub(crate) struct RunDemand {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Volume {
     pub status: VolumeStatus,
-    /// The node that has it or is about to, if only one can at a time.
-    pub holder: Option<String>,
+    /// If only one node can mount it at a time: each node with a run that has it, and the end of that run.
+    pub holders: Vec<(String, Option<Timestamp>)>,
+    /// The same for the reservations of other such runs, each with its start.
+    pub reserved: Vec<(String, Timestamp)>,
 }
 
 impl Volume {
@@ -25,7 +29,16 @@ impl Volume {
         if self.status.missing { Some(Lack::Claim) } else { is_elsewhere.then_some(Lack::Volume) }
     }
 
-    pub fn is_held_elsewhere(&self, node: &str) -> bool {
-        self.holder.as_ref().is_some_and(|holder| holder != node)
+    /// Whether another run keeps it from a node at a time, for a run that would end at `ends`.
+    pub fn is_taken(&self, node: &str, when: When, ends: Option<Timestamp>) -> bool {
+        let excludes = |other: &str| self.status.single_pod || other != node;
+        let mut holders = self.holders.iter().filter(|(other, _)| excludes(other));
+        let mut reserved = self.reserved.iter().filter(|(other, _)| excludes(other));
+
+        match when {
+            When::Now => holders.next().is_some() || reserved.any(|(_, start)| ends.is_none_or(|ends| ends > *start)),
+            When::At(time) => holders.any(|(_, end)| end.is_none_or(|end| end > time)) || reserved.next().is_some(),
+            When::Idle => false,
+        }
     }
 }

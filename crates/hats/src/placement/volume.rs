@@ -1,30 +1,43 @@
-//! Finds the node that has the volume of a hat.
+//! Finds the runs that have the volume of a hat, or are about to.
 
-use hatrack_api::Hat;
+use hatrack_api::{Hat, HatBinding};
+use jiff::Timestamp;
 
 use super::run_demand::Volume;
+use crate::objects::status_of;
 use crate::types::SharingRule;
-use crate::world::{Id, NodeView, World};
+use crate::world::room::Usage;
+use crate::world::{Id, World};
 
 /// The volume of a hat as one request finds it. `None` if there is none, or nothing is known about it.
-pub(super) fn of(world: &World, hat: &Hat, request: &Id) -> Option<Volume> {
+pub(super) fn of(world: &World, hat: &Hat, request: &Id, now: Timestamp) -> Option<Volume> {
     let status = world.volume_of(hat).filter(|_| world.rules.shares_by(SharingRule::Volumes))?;
-    let holder = status.exclusive.then(|| holder(world, &status.claim, request)).flatten();
+    let mut volume = Volume { status: status.clone(), holders: vec![], reserved: vec![] };
+    if !status.exclusive {
+        return Some(volume);
+    }
 
-    Some(Volume { status: status.clone(), holder: holder.map(str::to_owned) })
+    let claim = Some(status.claim.as_str());
+    for (name, node) in world.nodes() {
+        let worn = node.bindings().filter_map(|id| world.bound(id)).filter(|other| claim_of(world, other) == claim);
+        let worn = worn.map(|other| status_of(other).expires_at.as_ref().map(|ends| ends.0));
+
+        let stopping =
+            node.stopping().filter(|(_, hat)| hat.run == Some(true) && claim_of_hat(world, &hat.name) == claim);
+        let stopping = stopping.map(|(_, hat)| Usage::of_stopping(hat, now).ends);
+        volume.holders.extend(worn.chain(stopping).map(|ends| (name.to_owned(), ends)));
+    }
+
+    let others = world.reservations().filter(|(id, other, _)| *id != request && claim_of(world, other) == claim);
+    volume.reserved.extend(others.map(|(.., it)| (it.node_name.clone(), it.starts_by.0)));
+    Some(volume)
 }
 
-/// The node of a run with this claim, else the node that is reserved for another such run.
-fn holder<'a>(world: &'a World, claim: &str, request: &Id) -> Option<&'a str> {
-    let has_claim = |hat: &str| {
-        world.hat(hat).and_then(|hat| hat.spec.run.as_ref()?.volume.as_deref()).is_some_and(|own| own == claim)
-    };
-    let mounts = |id: &Id| world.bound(id).is_some_and(|it| it.spec.run.is_some() && has_claim(&it.spec.hat));
-    let is_holder = |node: &NodeView| {
-        node.bindings().any(mounts) || node.stopping().any(|(_, hat)| hat.run == Some(true) && has_claim(&hat.name))
-    };
+/// The claim that the run of a binding mounts.
+pub(super) fn claim_of<'a>(world: &'a World, binding: &HatBinding) -> Option<&'a str> {
+    claim_of_hat(world, &binding.spec.hat).filter(|_| binding.spec.run.is_some())
+}
 
-    let reserved = || world.reservations().find(|(id, ..)| *id != request && mounts(id));
-    let running = world.nodes().find(|(_, node)| is_holder(node)).map(|(name, _)| name);
-    running.or_else(|| reserved().map(|(.., reservation)| reservation.node_name.as_str()))
+fn claim_of_hat<'a>(world: &'a World, hat: &str) -> Option<&'a str> {
+    world.hat(hat)?.spec.run.as_ref()?.volume.as_deref()
 }

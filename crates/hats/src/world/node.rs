@@ -15,7 +15,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
 
 use super::id::Id;
-use super::room::{self, Room, Usage};
+use super::room::{self, Room, Usage, When};
 use crate::lifecycle::condition_of;
 use crate::objects::name_of;
 use crate::periods::Periods;
@@ -323,22 +323,29 @@ impl NodeView {
 
     /// What is free now. Without `exclusive`, devices in use are included.
     pub(crate) fn room(&self, exclusive: bool) -> Room<'_> {
-        Room { devices: self.available(exclusive), resources: self.unallocated }
+        Room { devices: self.available(exclusive), resources: self.unallocated, when: When::Now }
     }
 
     /// What would be free if the node had only these hats.
-    pub(crate) fn room_beside<'a>(&self, hats: impl Iterator<Item = &'a Usage> + Clone) -> Room<'static> {
+    pub(crate) fn room_beside<'a>(&self, hats: impl Iterator<Item = &'a Usage> + Clone, when: When) -> Room<'static> {
         let devices = self.devices_except(hats.clone().flat_map(|usage| &usage.devices)).into();
         let resources = hats.filter_map(|usage| usage.resources).fold(self.allocatable, Resources::minus);
 
-        Room { devices, resources }
+        Room { devices, resources, when }
     }
 
-    /// What each hat takes that is worn here or stopping.
-    pub(crate) fn usages(&self, now: Timestamp) -> impl Iterator<Item = Cow<'_, Usage>> {
+    pub(crate) fn room_when_idle(&self) -> Room<'static> {
+        self.room_beside(std::iter::empty(), When::Idle)
+    }
+
+    /// What each hat takes that is worn here or stopping. The terms of the `endless` ones do not count.
+    pub(crate) fn usages(&self, now: Timestamp, endless: &[&Id]) -> impl Iterator<Item = Cow<'_, Usage>> {
+        let worn = self.bindings.iter().map(|(id, usage)| {
+            if endless.contains(&id) { Cow::Owned(Usage { ends: None, ..usage.clone() }) } else { Cow::Borrowed(usage) }
+        });
         let stopping = self.stopping().map(move |(_, hat)| Cow::Owned(Usage::of_stopping(hat, now)));
 
-        self.bindings.values().map(Cow::Borrowed).chain(stopping)
+        worn.chain(stopping)
     }
 
     /// The cores and memory that all runs on the node have together.

@@ -53,6 +53,17 @@ pub(crate) struct Room<'a> {
     /// Indexes of devices, in the order of allocation.
     pub devices: Cow<'a, [usize]>,
     pub resources: Resources,
+    pub when: When,
+}
+
+/// The time at which a node has some room.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum When {
+    Now,
+    /// If each hat ends with its term.
+    At(Timestamp),
+    /// If no hat were worn anywhere.
+    Idle,
 }
 
 /// The cores and memory that all runs on a node have together. An amount that the node does not report is left to kube-scheduler.
@@ -60,7 +71,10 @@ pub(crate) fn allocatable(node: &ClusterNode) -> Resources {
     let system = node.status.as_ref().and_then(|status| status.system.as_ref());
     let millicores = system.map(|system| i64::from(system.cpu.threads) * 1000);
     let memory = system.and_then(|system| quantity::to_whole(system.memory.as_ref()?)?.try_into().ok());
-    let reserved = node.spec.reserved.clone().unwrap_or_default().resources();
+
+    let percent = node.status.as_ref().and_then(|status| status.reserved_cpu_percent).unwrap_or(0);
+    let reserved = node.spec.reserved.clone().unwrap_or_default();
+    let reserved = reserved.resources(millicores.unwrap_or(0) / 100 * i64::from(percent));
 
     Resources::new(millicores.unwrap_or(i64::MAX), memory.unwrap_or(i64::MAX)).minus(reserved)
 }

@@ -1,5 +1,6 @@
 //! What nodes report about hats that were taken off them. No other change of a node affects such a binding.
 
+use hatrack_api::cluster_node::HatAssignment;
 use hatrack_api::health::Problem;
 
 use super::{Id, Name, NodeView, UidTask, World};
@@ -21,6 +22,11 @@ impl World {
     pub(crate) fn stopping_nodes<'a>(&'a self, id: &'a Id) -> impl Iterator<Item = &'a str> {
         let from = self.node_index.stopping.range((id.clone(), Name::default())..);
         from.take_while(move |(stopping, _)| stopping == id).map(|(_, node)| &**node)
+    }
+
+    /// The entries of all hats that nodes are stopping.
+    pub(crate) fn stopping_hats(&self) -> impl Iterator<Item = &HatAssignment> {
+        self.node_index.stopping.iter().filter_map(|(id, node)| self.node(node)?.assignment(id))
     }
 
     /// Queues the work that updates the health of the bindings, whether they wait again or have ended.

@@ -80,7 +80,7 @@ fn a_run_that_no_machine_can_hold_is_told_so() {
         never(&stage),
         [
             "the run needs 900Gi of memory, and the largest machine that fits otherwise has 127.5Gi for runs",
-            "the run needs 32 cores, and the largest machine that fits otherwise has 31.9 for runs",
+            "the run needs 32 cores, and the largest machine that fits otherwise has 31.5 for runs",
             "",
         ]
     );
@@ -149,6 +149,10 @@ fn a_run_avoids_a_machine_whose_node_starts_no_pods() {
     assert_eq!(stage.held(&waiting).unwrap().message, "0/2 nodes: 2 cannot start pods");
     assert_eq!(node_of(&stage, &plain), "gpu-1", "a hat without a run needs no pod");
 
+    ask(&mut stage, "bob", 3);
+    after(&mut stage, 0);
+    assert_eq!(stage.held(&waiting).unwrap().message, "0/2 nodes: 2 cannot start pods", "also with all cards in use");
+
     set_status(&mut stage, "gpu-2", "conditions", condition("True"));
     after(&mut stage, 0);
     assert_eq!(node_of(&stage, &waiting), "gpu-2");
@@ -172,7 +176,7 @@ fn a_run_goes_where_its_volume_can_be_mounted() {
         (
             json!({"exclusive": true}),
             "gpu-1",
-            "0/2 nodes: 1 cannot mount the hat's volume while another node has it, 1 has every gpu in use",
+            "0/2 nodes: 1 cannot mount the hat's volume while other runs need it, 1 has every gpu in use",
         ),
         (json!({"missing": true}), "", "0/2 nodes: 2 cannot mount the hat's volume, whose claim does not exist"),
     ];
@@ -180,6 +184,44 @@ fn a_run_goes_where_its_volume_can_be_mounted() {
     for (volume, node, message) in cases {
         assert_eq!(placed(volume), (node.to_owned(), message.to_owned()));
     }
+}
+
+#[test]
+fn a_volume_for_one_node_does_not_keep_a_wide_run_from_another_node_for_ever() {
+    let mut stage = rack_for_runs(2);
+    set_status(&mut stage, "gpu-2", "devices", gpus(&["24Gi"; 2]));
+    stage.world.observe_volume(from_value(json!({"claim": "data", "exclusive": true})).unwrap());
+    run(&mut stage, "ann", "small");
+    after(&mut stage, 0);
+
+    let command = json!({"image": "a", "size": "small", "command": ["a"]});
+    let wide = stage.ask_with("train", "bob", json!({"devices": [{"name": "gpu", "count": 4}], "run": command}));
+    let next = run(&mut stage, "ann", "small");
+    after(&mut stage, 3600);
+    assert_eq!((reservation(&stage, &wide), stage.phase(&next)), (Some(("gpu-1".to_owned(), 7 * 3600)), Pending));
+
+    after(&mut stage, 7 * 3600);
+    assert_eq!(node_of(&stage, &wide), "gpu-1");
+}
+
+#[test]
+fn a_volume_for_one_pod_has_one_run_at_a_time() {
+    let mut stage = rack_for_runs(1);
+    stage.world.observe_volume(from_value(json!({"claim": "data", "exclusive": true, "singlePod": true})).unwrap());
+    let runs = [(); 2].map(|()| run(&mut stage, "ann", "small"));
+    after(&mut stage, 0);
+
+    assert_eq!(runs.map(|uid| stage.phase(&uid)), [Active, Pending]);
+}
+
+#[test]
+fn runs_leave_the_cores_that_the_machine_reports_as_taken() {
+    let mut stage = rack_for_runs(1);
+    set_status(&mut stage, "gpu-1", "reservedCpuPercent", json!(12));
+    let runs = [(); 2].map(|()| run(&mut stage, "ann", "large"));
+    after(&mut stage, 0);
+
+    assert_eq!(runs.map(|uid| stage.phase(&uid)), [Active, Pending]);
 }
 
 #[test]

@@ -185,6 +185,36 @@ fn the_owner_of_a_service_gets_a_turn_after_eight_hours() {
 }
 
 #[test]
+fn a_long_wait_does_not_put_a_wearer_with_many_cards_first() {
+    let mut stage = rack(1);
+    stage.hat("train", training(json!({"termSeconds": 24 * HOUR})));
+    ask(&mut stage, "ann", 3);
+    after(&mut stage, 0);
+    ask_for(&mut stage, "train", "bob", 1, Some(9 * HOUR));
+    after(&mut stage, 60);
+
+    let next = [ask(&mut stage, "ann", 1), ask(&mut stage, "bob", 1)];
+    after(&mut stage, 9 * HOUR);
+    assert_eq!(next.map(|uid| stage.phase(&uid)), [Pending, Active]);
+}
+
+#[test]
+fn a_sweep_of_wide_runs_gets_its_share_beside_one_of_small_runs() {
+    let mut stage = rack(5);
+    let mut rng = fastrand::Rng::with_seed(1);
+    for _ in 0..150 {
+        ask_for(&mut stage, "train", "ann", 1, Some(rng.u64(12..32) * HOUR / 4));
+    }
+    after(&mut stage, 0);
+
+    let bobs: Vec<Uid> = (0..40).map(|_| ask_for(&mut stage, "train", "bob", 4, Some(2 * HOUR))).collect();
+    for quarter in 0..64 {
+        after(&mut stage, HOUR / 4);
+        assert!(quarter < 40 || (2..=3).contains(&worn(&stage, &bobs)), "{} machines", worn(&stage, &bobs));
+    }
+}
+
+#[test]
 fn a_limited_plan_answers_in_the_order_of_turns() {
     let mut stage = rack(1);
     let anns = sweep(&mut stage, "ann", 4);
@@ -356,6 +386,9 @@ fn a_renewal_gives_way_to_another_hat() {
     after(&mut stage, HOUR / 2);
     after(&mut stage, HOUR / 2);
     assert_eq!([&services[0], &services[1], &request].map(|uid| stage.phase(uid)), [Expired, Active, Active]);
+
+    let said = stage.swaps(&services[0]).pop().unwrap().spec.message.unwrap();
+    assert!(said.ends_with("and was not renewed: it is the turn of another request"), "{said}");
 }
 
 #[test]
@@ -372,14 +405,71 @@ fn renewals_give_way_to_a_request_that_needs_the_cards_of_both() {
 
 #[test]
 fn a_service_keeps_its_card_beside_a_sweep_that_has_all_others() {
-    let mut stage = rack(1);
+    for sweeper in ["ann", "bob"] {
+        let mut stage = rack(1);
+        stage.hat("train", training(json!({"termSeconds": 24 * HOUR})));
+        stage.hat("serve", training(json!({"termSeconds": HOUR, "succession": {"policy": "Renew"}})));
+        let service = ask_for(&mut stage, "serve", "ann", 1, None);
+        sweep(&mut stage, sweeper, 10);
+
+        for _ in 0..12 {
+            after(&mut stage, HOUR);
+        }
+        assert_eq!(stage.records(&service).last().unwrap().1, "Renewed", "{sweeper}");
+    }
+}
+
+#[test]
+fn a_reservation_does_not_count_on_the_card_of_a_service_that_goes_first() {
+    let mut stage = rack(2);
     stage.hat("serve", training(json!({"termSeconds": HOUR, "succession": {"policy": "Renew"}})));
-    let service = ask_for(&mut stage, "serve", "ann", 1, None);
-    sweep(&mut stage, "bob", 10);
+    let service = ask_for(&mut stage, "serve", "sue", 1, None);
+    after(&mut stage, 0);
+    ask_for(&mut stage, "train", "ann", 2, Some(2 * HOUR));
+    ask(&mut stage, "ann", 4);
     after(&mut stage, 0);
 
-    after(&mut stage, HOUR);
-    assert_eq!(stage.records(&service).last().unwrap().1, "Renewed");
+    let wide = ask(&mut stage, "ann", 4);
+    let pair = ask(&mut stage, "ann", 2);
+    ask(&mut stage, "ann", 1);
+    after(&mut stage, 0);
+    assert_eq!(reservation(&stage, &wide), Some(("gpu-2".to_owned(), 8 * HOUR)));
+    assert_eq!(reservation(&stage, &pair), Some(("gpu-1".to_owned(), 2 * HOUR)));
+
+    for _ in 0..9 {
+        after(&mut stage, HOUR);
+    }
+    assert_eq!([&service, &wide, &pair].map(|uid| stage.phase(uid)), [Active; 3]);
+}
+
+#[test]
+fn a_wide_request_gets_past_renewals_that_have_all_places_of_its_hat() {
+    let (mut stage, _) = services();
+    stage.hat("serve", training(json!({"termSeconds": HOUR, "succession": {"policy": "Renew"}, "maxWearers": 2})));
+    let wide = ask_for(&mut stage, "serve", "cyd", 4, None);
+
+    after(&mut stage, HOUR / 2);
+    after(&mut stage, HOUR / 2);
+    assert_eq!(stage.phase(&wide), Active);
+}
+
+#[test]
+fn a_distant_reservation_does_not_leave_other_requests_without_one() {
+    let mut stage = rack(2);
+    stage.hat("month", training(json!({"termSeconds": 720 * HOUR})));
+    ask_for(&mut stage, "month", "eve", 1, None);
+    after(&mut stage, 0);
+
+    let distant =
+        stage.ask_with("train", "dan", json!({"devices": [{"name": "gpu", "count": 4}], "nodeName": "gpu-1"}));
+    sweep(&mut stage, "ann", 4);
+    after(&mut stage, 0);
+    let wide = ask(&mut stage, "bob", 4);
+    sweep(&mut stage, "ann", 4);
+    after(&mut stage, 0);
+
+    assert_eq!(reservation(&stage, &distant), Some(("gpu-1".to_owned(), 720 * HOUR)));
+    assert_eq!(reservation(&stage, &wide), Some(("gpu-2".to_owned(), 8 * HOUR)));
 }
 
 #[test]

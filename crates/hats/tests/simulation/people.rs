@@ -14,7 +14,7 @@ const WEARERS: u32 = 6;
 const MOST_BINDINGS: usize = 40;
 
 pub fn act(cluster: &mut Cluster, rng: &mut Rng) {
-    match rng.u32(0..122) {
+    match rng.u32(0..128) {
         0..30 => {
             for _ in 0..rng.u32(1..5) {
                 ask(cluster, rng);
@@ -39,6 +39,7 @@ pub fn act(cluster: &mut Cluster, rng: &mut Rng) {
         104..108 => list_the_person(cluster, rng),
         108..114 => ask_for(cluster, rng, "wide"),
         114..116 => change_the_sharing(cluster, rng),
+        116..122 => seek_the_first_quorum(cluster, rng),
         _ => replace_new_hats(cluster, rng),
     }
 }
@@ -98,6 +99,17 @@ fn cosign(cluster: &mut Cluster, uid: &Uid, rng: &mut Rng) {
     let signer = spiffe(&format!("w{}", rng.u32(0..WEARERS)));
     let entry = serde_json::from_value(json!({"spiffeID": signer})).unwrap();
     cluster.change_binding(uid, |binding| binding.spec.cosigned_by.push(entry));
+}
+
+/// Requests the hat of the bootstrap exception, and has the request co-signed.
+fn seek_the_first_quorum(cluster: &mut Cluster, rng: &mut Rng) {
+    let before = cluster.asked;
+    ask_for(cluster, rng, "first");
+
+    if cluster.asked > before && rng.bool() {
+        let uid = format!("uid-{:05}", cluster.asked);
+        (0..3).for_each(|_| cosign(cluster, &uid, rng));
+    }
 }
 
 fn judge(cluster: &mut Cluster, uid: &Uid, rng: &mut Rng) {

@@ -24,7 +24,7 @@ async fn a_machine_is_cordoned_and_reboots_only_after_its_run() {
     let meanwhile = async {
         sleep(Duration::from_mins(49)).await;
         let computer = &world.computers.borrow()["b"];
-        assert!(computer.is_cordoned && !computer.is_drained && computer.machine.system == "old");
+        assert!(!computer.takes_hats && !computer.is_cordoned && computer.machine.system == "old");
     };
 
     let (outcomes, ()) = tokio::join!(roll(&world, &plan), meanwhile);
@@ -41,7 +41,7 @@ async fn a_run_that_outlasts_the_limit_is_left_alone() {
     assert!(
         outcome.problem.as_ref().unwrap().ends_with("after 3600 s: raise --run-timeout, or end them with --stop-runs")
     );
-    assert!(!world.computers.borrow()["b"].is_cordoned);
+    assert!(world.computers.borrow()["b"].takes_hats);
 }
 
 #[tokio::test(start_paused = true)]

@@ -74,8 +74,9 @@ pub struct Computer {
     pub machine: Machine,
     pub flaw: Option<Flaw>,
     pub is_cordoned: bool,
+    pub takes_hats: bool,
     is_server: bool,
-    pub is_drained: bool,
+    is_drained: bool,
     is_founder: bool,
     /// Whether it has a replica of the one volume.
     pub stores: bool,
@@ -170,6 +171,7 @@ impl World {
             },
             flaw: None,
             is_cordoned: false,
+            takes_hats: true,
             is_server: host.is_server,
             is_drained: false,
             is_founder: host.is_founder,
@@ -300,9 +302,10 @@ impl World {
         let has_api = self.has_api();
         let mut computers = self.computers.borrow_mut();
         let computer = computers.get_mut(&change.host.name).unwrap();
-        let by_api = matches!(action, Action::Cordon | Action::Drain | Action::Uncordon);
+        let by_api = matches!(action, Action::CordonHats | Action::Cordon | Action::Drain | Action::Uncordon);
         ensure!(if by_api { has_api } else { computer.is_up() && !computer.shows(Flaw::NoSsh) }, "no answer");
         match action {
+            Action::CordonHats => computer.takes_hats = false,
             Action::Cordon => computer.is_cordoned = true,
             Action::Drain => computer.is_drained = computer.is_cordoned,
             Action::Uncordon => {
@@ -310,6 +313,7 @@ impl World {
                     computer.rebuilt_at = Instant::now() + REBUILD;
                 }
                 (computer.is_cordoned, computer.is_drained) = (false, false);
+                computer.takes_hats = true;
             }
             Action::Snapshot(name) => computer.snapshots.push(name.to_owned()),
             Action::Begin(baseline) => {

@@ -81,16 +81,32 @@ fn comes_in_turn(cluster: &Cluster, binding: &HatBinding, node: &str) {
 
         // A node that is reserved for the cores of a run cannot be reserved for another run.
         let is_excused = other.spec.run.is_some() && waiting(cluster).any(is_reserved);
-        assert!(has_reservation || is_excused, "{} is passed without a reservation", uid(other));
+        assert!(
+            has_reservation || is_excused || serves_on(cluster, node, other),
+            "{} is passed without a reservation",
+            uid(other)
+        );
     }
+}
+
+/// Whether a node has a service that does not give way to a request, because its wearer holds too little.
+fn serves_on(cluster: &Cluster, node: &str, request: &HatBinding) -> bool {
+    let gpus = |binding: &HatBinding| -> usize {
+        let own = worn(cluster, &binding.spec.wearer.spiffe_id).filter(|(other, _)| class(&other.spec.hat) == "gpu");
+        own.map(|(_, outcome)| outcome.devices.len()).sum()
+    };
+    let is_here = |binding: &&HatBinding| {
+        let outcome = cluster.recorded.get(uid(binding)).filter(|it| it.phase.is_worn());
+        outcome.is_some_and(|it| it.node_name.as_deref() == Some(node))
+    };
+
+    let mut services = cluster.bindings.values().filter(|it| it.spec.hat == "serve").filter(is_here);
+    services.any(|service| gpus(service) <= gpus(request))
 }
 
 /// Held devices, last admission, and age.
 fn turn<'a>(cluster: &Cluster, binding: &'a HatBinding) -> (usize, Option<Timestamp>, Timestamp, &'a str) {
     let (wearer, wanted) = (&binding.spec.wearer.spiffe_id, class(&binding.spec.hat));
-    let held = worn(cluster, wearer).filter(|(other, _)| class(&other.spec.hat) == wanted);
-    let held = held.map(|(_, outcome)| outcome.devices.len()).sum();
-
     let records = cluster.history.iter().map(|swap| &swap.spec);
     let own = records.filter(|record| record.wearer.spiffe_id == *wearer && class(&record.hat) == wanted);
     let admissions = own.filter(|record| matches!(record.reason.as_deref(), Some("Admitted" | "Succeeded")));
@@ -98,7 +114,10 @@ fn turn<'a>(cluster: &Cluster, binding: &'a HatBinding) -> (usize, Option<Timest
 
     let created = binding.metadata.creation_timestamp.as_ref().unwrap().0;
     let has_starved = admitted.unwrap_or(created).max(created) + SignedDuration::from_hours(8) <= cluster.now.wall;
-    (if has_starved { 0 } else { held }, admitted, created, uid(binding))
+    let held = worn(cluster, wearer).filter(|(other, _)| class(&other.spec.hat) == wanted);
+    let counted = held.filter(|(other, _)| !(has_starved && other.spec.hat == "serve"));
+
+    (counted.map(|(_, outcome)| outcome.devices.len()).sum(), admitted, created, uid(binding))
 }
 
 /// A request that fits a node waits only for a reservation.
