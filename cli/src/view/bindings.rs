@@ -176,23 +176,25 @@ fn table_of<'a>(
     wide: bool,
     now: Timestamp,
 ) -> Table {
+    let bindings: Vec<&HatBinding> = bindings.into_iter().collect();
+    let has_runs = bindings.iter().any(|binding| binding.spec.run.is_some());
+    let has_starts = bindings.iter().any(|binding| expected.start(binding, now).is_some());
+
+    // In a queue it matters most whose turn it is.
     let mut columns = vec![
         Column::text("NAME"),
         Column::text("HAT"),
-        Column::text("WEARER").cut_to(12).spare(2),
+        Column::text("WEARER").cut_to(12).spare(if has_starts { 1 } else { 2 }),
         Column::text("PHASE"),
         Column::text("NODE"),
         Column::number("SINCE").spare(3),
-        Column::text("UNTIL").spare(1),
+        Column::text("UNTIL").spare(if has_starts { 2 } else { 1 }),
     ];
     if wide {
         let [devices, cosigners, requested, expires, uid] =
             ["DEVICES", "COSIGNED-BY", "REQUESTED-AT", "EXPIRES-AT", "UID"].map(Column::text);
         columns.extend([devices.spare(4), cosigners.spare(5), requested.spare(6), expires.spare(7), uid.spare(8)]);
     }
-    let bindings: Vec<&HatBinding> = bindings.into_iter().collect();
-    let has_runs = bindings.iter().any(|binding| binding.spec.run.is_some());
-    let has_starts = bindings.iter().any(|binding| expected.start(binding, now).is_some());
     columns.extend(has_starts.then(|| Column::text("STARTS")));
     columns.extend(has_runs.then(|| Column::text("RUNS").cut_to(16).free()));
     columns.push(Column::text("WHY").cut_to(24).free());
