@@ -14,8 +14,15 @@ printf '[Service]\nExecStart=%s --session --address=systemd: --nofork --nopidfil
 mkdir "$units/sockets.target.wants"
 ln -s ../dbus.socket "$units/sockets.target.wants"
 
-cgroup=/sys/fs/cgroup/systemd/hatrack-test-$$
-mkdir "$cgroup" 2>/dev/null && echo $$ >"$cgroup/cgroup.procs"
+# Managers in one cgroup would share the cgroups of units with equal names, and remove them under each other. Which of the hierarchies
+# systemd uses depends on the computer.
+hierarchies="/sys/fs/cgroup /sys/fs/cgroup/unified /sys/fs/cgroup/systemd"
+parent=$(sed -n 's/^0:://p' /proc/self/cgroup)
+cgroup=$parent/hatrack-test-$$
+for top in $hierarchies; do
+  [ -e "$top/cgroup.procs" ] && mkdir -p "$top$cgroup" && echo $$ >"$top$cgroup/cgroup.procs"
+done 2>/dev/null
+
 # shellcheck disable=SC2016 # expanded by the inner shell
 unshare --mount --pid --fork --kill-child --mount-proc sh -c '
     mount -t tmpfs none /run && mkdir -p /run/systemd/system || exit 1
@@ -23,6 +30,8 @@ unshare --mount --pid --fork --kill-child --mount-proc sh -c '
     unset DBUS_SESSION_BUS_ADDRESS
     systemd --user >"$0/log" 2>&1 &
     cat >/dev/null' "$folder"
-echo $$ 2>/dev/null >/sys/fs/cgroup/systemd/cgroup.procs
-find "$cgroup" -depth -type d -exec rmdir {} + 2>/dev/null
+
+for top in $hierarchies; do
+  [ -d "$top$cgroup" ] && echo $$ >"$top$parent/cgroup.procs" && find "$top$cgroup" -depth -type d -exec rmdir {} +
+done 2>/dev/null
 rm -rf "$folder"
