@@ -25,6 +25,12 @@ fn one_gpu() -> Value {
     json!({"devices": [{"name": "gpu", "count": 1}]})
 }
 
+fn one_gpu_for(seconds: u32) -> Value {
+    let mut spec = one_gpu();
+    spec["termSeconds"] = json!(seconds);
+    spec
+}
+
 #[tokio::test]
 async fn a_reservation_outlasts_the_operator() {
     let cluster = breakable().await;
@@ -35,7 +41,7 @@ async fn a_reservation_outlasts_the_operator() {
         Machine::join(&bench.admin, json!([gpu("gpu-0", &model, "24Gi"), gpu("gpu-1", &model, "24Gi")])).await;
     let hat = bench.hat(hat_for(&model)).await;
 
-    let first = bench.ask_with(&hat, "ann", one_gpu()).await;
+    let first = bench.ask_with(&hat, "ann", one_gpu_for(1800)).await;
     let ends = bench.phase(&first, Phase::Active).await.status.unwrap().expires_at;
     let wide = bench.ask(&hat, "bob").await;
     bench.until(&wide, "held", |binding| held(binding).is_some()).await;
@@ -48,9 +54,7 @@ async fn a_reservation_outlasts_the_operator() {
 
     cluster.kill(operator).await;
     let _operator = cluster.operator().start(cluster.plane.folder());
-    let mut brief = one_gpu();
-    brief["termSeconds"] = json!(600);
-    let short = bench.ask_with(&hat, "ann", brief).await;
+    let short = bench.ask_with(&hat, "ann", one_gpu_for(600)).await;
     bench.phase(&short, Phase::Active).await;
 
     bench.release(&short).await;

@@ -20,6 +20,7 @@ cases:
       - {kind: HatPolicy, metadata: {name: default}, spec: {}, status: {activeHats: 0}}
     review: *ask
     denied: [cooldown, max-bindings]
+    held: max-bindings
   - name: an existing cluster is switched to fair sharing
     objects:
       - {kind: HatPolicy, metadata: {name: default}, spec: {sharing: Fair}, status: {activeHats: 0}}
@@ -29,8 +30,10 @@ cases:
       - {kind: HatPolicy, metadata: {name: default}, spec: {throttles: {maxBindingsPerWearer: 3, cooldownSeconds: 300}}}
     review: *ask
     denied: [cooldown, max-bindings]
+    held: max-bindings
   - name: a hat with authority keeps its limits
     objects:
       - {kind: Hat, metadata: {name: train}, spec: {requirements: *gpu, authority: {rules: [{verbs: [get], resources: [pods]}]}}}
     review: *ask
     denied: [cooldown, max-bindings]
+    held: max-bindings

@@ -28,8 +28,20 @@ fn observe(world: &mut World, object: &Value) {
     };
 }
 
+/// Adds a machine with a free GPU. Gatekeeper knows no machines, so that none of the cases has one.
+fn join(world: &mut World) {
+    let gpu = json!({"name": "gpu-0", "class": "gpu", "health": {"state": "Ready", "reason": "NvmlReport"}});
+    let node = json!({"metadata": {"name": "gpu-1"}, "spec": {"class": "gpu-worker"}, "status": {"devices": [gpu]}});
+    let lease = json!({"metadata": {"name": "gpu-1"}, "spec": {"renewTime": format!("{:.6}", crate::NOW)}});
+
+    world.observe_node(parsed(&node), Duration::ZERO);
+    world.observe_lease(&parsed(&lease), Duration::ZERO);
+}
+
 fn world(case: &Case, keep: impl Fn(&Value) -> bool) -> World {
     let mut world = World::default();
+    join(&mut world);
+
     for object in case.objects.iter().filter(|object| key(object) != key(&case.review) && keep(object)) {
         observe(&mut world, object);
     }
