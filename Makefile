@@ -43,6 +43,7 @@ bench: rust setup
 	@tests/setup bench
 	cargo build --profile packaged $(addprefix --package hatrack-,operator dra fleet keeper lend bench) --package hatrack
 	cargo build --profile packaged --package hatrack-agent
+	entrypoint=$$(crates/entrypoint/build-static) || exit; export HATRACK_ENTRYPOINT="$$entrypoint"; \
 	ulimit -n "$$(ulimit -Hn)"; built="$(TARGET_FOLDER)/packaged"; status=0; \
 	export HATRACK_AGENT="$$built/hatrack-agent" HATRACK_OPERATOR="$$built/hatrack-operator" HATRACK_FLEET="$$built/hatrack-fleet" \
 	HATRACK_LEND="$$built/hatrack-lend" HATRACK_KEEPER="$$built/hatrack-keeper" HATRACK_DRA="$$built/hatrack-dra" HATRACK_CLI="$$built/hatrack"; \

@@ -58,6 +58,7 @@
           hatrack-backup
           hatrack-close-streams
           hatrack-dra
+          hatrack-entrypoint
           hatrack-fleet
           hatrack-image
           hatrack-init

@@ -13,6 +13,8 @@ final: _prev: {
     description = "Kubelet plugin that gives the container of a run the devices of its hat";
   };
 
+  hatrack-entrypoint = final.callPackage ./entrypoint.nix { };
+
   hatrack-keeper = final.callPackage ./workspace.nix {
     crate = "hatrack-keeper";
     description = "Repairs machines from outside Kubernetes, by signed orders";
@@ -50,10 +52,13 @@ final: _prev: {
 
   hatrack-operator-image = final.callPackage ./image.nix { program = final.hatrack-operator; };
 
-  # With a shell, for agents that are scripts.
+  # With a shell, for agents that are scripts. The store gives the entry point to the runs of its node.
   hatrack-image = final.callPackage ./image.nix {
     program = final.hatrack;
-    tools = [ final.busybox ];
+    tools = [
+      final.busybox
+      final.hatrack-entrypoint
+    ];
   };
 
   hatrack-backup = final.callPackage ./datastore.nix {

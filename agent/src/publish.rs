@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use hatrack_api::cluster_node::Tunnel;
 use hatrack_api::{ClusterNode, ClusterNodeStatus};
+use hatrack_entrypoint::{STORE_FOLDER, Space};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
@@ -26,6 +27,9 @@ use crate::node_store::{CachedNode, NodeStore, path};
 use crate::observe::Observation;
 use crate::ownership::Ownership;
 use crate::wear::WearStatus;
+
+/// Time between two looks at the disk for the results of runs.
+const DISK_PERIOD: Duration = Duration::from_secs(10);
 
 /// Whether the ClusterNode shows the newest observation.
 #[derive(Debug, Clone)]
@@ -150,6 +154,12 @@ impl Publisher {
         read.ok()
     }
 
+    fn lacks_disk(&self) -> bool {
+        let space = || Space::at(&self.config.root.join(STORE_FOLDER.trim_start_matches('/')));
+
+        self.config.runs && space().is_ok_and(|space| space.is_below(Space::LOW))
+    }
+
     fn next_step(&mut self, sent: Option<&Sent>) -> Step {
         let (node, tunnel) = (self.store.get(), self.tunnel());
         let Some(observation) = self.observations.borrow().clone() else {
@@ -163,6 +173,7 @@ impl Publisher {
             node: if let CachedNode::Present(node) = &node { Some(node) } else { None },
             worn: self.wear.borrow().worn.clone(),
             tunnel,
+            lacks_disk: self.lacks_disk(),
             now: self.clock.now(),
             settled: Instant::now() >= self.settled_by,
         };
@@ -177,7 +188,8 @@ impl Publisher {
     /// Waits for a change of the inputs, or until silent sources no longer delay a write.
     async fn changed(&mut self, node: &mut watch::Receiver<CachedNode>) {
         let rest = self.settled_by.saturating_duration_since(Instant::now());
-        let limit = if rest.is_zero() { Duration::MAX } else { rest };
+        let idle = if self.config.runs { DISK_PERIOD } else { Duration::MAX };
+        let limit = if rest.is_zero() { idle } else { rest };
         let either = async {
             tokio::select! {
                 result = self.observations.changed() => if result.is_err() { std::future::pending().await },

@@ -5,12 +5,12 @@ mod pack;
 pub mod select;
 mod unpack;
 
-use std::fmt::Write as _;
 use std::io::{self, Read};
 
+use hatrack_store::id::hexadecimal;
 use ring::digest::{Context, SHA256};
 
-pub use self::pack::{Modes, Packer, pack};
+pub use self::pack::{Modes, Packer, pack, pack_selection};
 pub use self::unpack::{Target, Unpacked, unpack};
 
 /// Computes the SHA-256 of what is read through it.
@@ -27,10 +27,7 @@ impl<R: Read> Digested<R> {
     /// Reads the rest, and returns the digest in hexadecimal digits.
     pub fn finish(mut self) -> io::Result<String> {
         io::copy(&mut self, &mut io::sink())?;
-        Ok(self.digest.finish().as_ref().iter().fold(String::new(), |mut text, byte| {
-            _ = write!(text, "{byte:02x}");
-            text
-        }))
+        Ok(hexadecimal(self.digest.finish().as_ref()))
     }
 }
 
@@ -50,6 +47,7 @@ mod tests {
 
     use tempfile::TempDir;
 
+    use super::select::Wishes;
     use super::*;
 
     fn folder(files: &[(&str, &str)]) -> TempDir {
@@ -80,7 +78,9 @@ mod tests {
             .status();
         assert!(git.unwrap().success());
         let chosen = |include: &[PathBuf], output: Option<&str>| {
-            let found = select::of_project(folder.path(), include, output.map(Path::new), u64::MAX).unwrap();
+            let results = Vec::from_iter(output.map(PathBuf::from));
+            let wishes = Wishes { include, results: &results, ..Wishes::default() };
+            let found = select::of_project(folder.path(), &wishes, u64::MAX).unwrap();
             let paths: Vec<String> = found.paths.iter().map(|path| path.display().to_string()).collect();
             format!("{}; {}", paths.join(" "), found.left_out.join(" "))
         };
@@ -89,8 +89,45 @@ mod tests {
             chosen(&["data/x".into()], Some("out")),
             ".gitignore a.py data data/x out t t/kept.log; s/ data/y out/old"
         );
-        assert!(select::of_project(folder.path(), &["nowhere".into()], None, u64::MAX).is_err());
-        assert!(select::of_project(folder.path(), &[], None, 1024).err().unwrap().to_string().contains("limit"));
+        assert_eq!(chosen(&[], Some("t")), chosen(&[], None), "what git tracks is no old result");
+
+        let missing = Wishes { include: &["nowhere".into()], ..Wishes::default() };
+        assert!(select::of_project(folder.path(), &missing, u64::MAX).is_err());
+        assert!(
+            select::of_project(folder.path(), &Wishes::default(), 1024).err().unwrap().to_string().contains("limit")
+        );
+
+        let fewer = Wishes { exclude: &["*.py".into(), "./t".into()], ..Wishes::default() };
+        assert_eq!(
+            select::of_project(folder.path(), &fewer, u64::MAX).unwrap().left_out,
+            ["a.py", "data/", "s/", "t/"]
+        );
+    }
+
+    #[test]
+    fn a_link_out_of_the_project_is_named_and_can_be_followed() {
+        let around = folder(&[("project/a.py", "a"), ("shared/lib/b.py", "b"), ("shared/c.py", "c")]);
+        let root = around.path().canonicalize().unwrap().join("project");
+        for (target, link) in [("../shared/lib", "lib"), ("../shared/c.py", "c.py"), ("a.py", "own"), ("/data", "data")]
+        {
+            symlink(target, root.join(link)).unwrap();
+        }
+        assert_eq!(select::of_project(&root, &Wishes::default(), u64::MAX).unwrap().dangling, ["c.py", "lib"]);
+
+        for include in [["lib", "c.py"], ["lib/b.py", "c.py"]].map(|paths| paths.map(PathBuf::from)) {
+            let selection =
+                select::of_project(&root, &Wishes { include: &include, ..Wishes::default() }, u64::MAX).unwrap();
+            assert_eq!((selection.files, selection.dangling.len()), (5, 0));
+
+            let mut archive = Vec::new();
+            let work = TempDir::new().unwrap();
+            pack_selection(&root, &selection, &mut archive).unwrap();
+            unpack(&archive[..], work.path(), Target::Pod).unwrap();
+            assert_eq!(
+                ["lib/b.py", "c.py", "own"].map(|name| fs::read_to_string(work.path().join(name)).unwrap()),
+                ["b", "c", "a"]
+            );
+        }
     }
 
     #[test]

@@ -16,6 +16,10 @@ mod person;
 mod program;
 mod proposals;
 mod run;
+mod run_files;
+mod runs;
+pub mod slurm;
+mod submit;
 mod token;
 mod values;
 mod wear;
@@ -39,7 +43,12 @@ pub use self::peers::{AddPeer, Borrow, Peer, PeerGate, PeerVerb, Peers, RemovePe
 pub use self::person::{AddPerson, KubeconfigOptions, ListPeople, ManifestFormat, Person, PersonVerb, RemovePerson};
 pub use self::program::{Completions, Init, Manual, Mcp};
 pub use self::proposals::{ApplyProposals, CreateProposal, Proposal, ProposalVerb, Proposals, ReviewProposal};
-pub use self::run::{Forward, Logs, Run, RunFiles};
+pub use self::run::{CommandOptions, Forward, Run};
+pub use self::run_files::RunFiles;
+#[cfg(target_os = "linux")]
+pub use self::run_files::ServeStore;
+pub use self::runs::{Exec, Fetch, Logs, RemoveRuns, Runs, RunsVerb};
+pub use self::submit::Submit;
 pub use self::token::{CreateToken, ListTokens, RevokeToken, Token, TokenVerb};
 pub use self::values::{SkillFilter, duration, object_key, object_name, past_time, signal_type};
 pub use self::wear::{Adb, RequestOptions, Wear};
@@ -106,7 +115,11 @@ pub enum Command {
     Borrow(Borrow),
     Wear(Wear),
     Run(Run),
+    Submit(Submit),
+    Runs(Runs),
     Logs(Logs),
+    Fetch(Fetch),
+    Exec(Exec),
     Build(Build),
     Adb(Adb),
     Release(Release),

@@ -10,7 +10,9 @@ mod cosign;
 mod devices;
 mod diff;
 mod discover;
+mod exec;
 mod export;
+mod fetch;
 mod graph;
 mod hats;
 mod history;
@@ -35,9 +37,11 @@ mod register;
 mod release;
 mod run;
 mod run_files;
+mod runs;
 mod schedule;
 mod signal;
 mod signals;
+mod submit;
 mod token;
 mod top;
 mod r#try;
@@ -79,9 +83,13 @@ pub fn run(command: Command, printer: &Printer) -> anyhow::Result<ExitCode> {
         Command::Borrow(options) => block_on(borrow::run(&options, printer)),
         Command::Wear(options) => block_on(wear::run(&options, printer)),
         Command::Run(options) => block_on_streams(run::run(&options, printer)),
+        Command::Submit(options) => block_on_streams(submit::run(&options, printer)),
+        Command::Runs(options) => block_on(runs::run(&options, printer)),
+        Command::Fetch(options) => block_on_streams(fetch::run(&options, printer)),
+        Command::Exec(options) => block_on_streams(exec::run(&options, printer)),
         Command::Logs(options) => block_on_streams(logs::run(&options, printer)),
         Command::Build(options) => block_on_streams(build::run(&options, printer)),
-        Command::RunFiles(verb) => run_files::run(&verb),
+        Command::RunFiles(verb) => block_on_streams(run_files::run(verb)),
         Command::Adb(options) => block_on(adb::run(&options, printer)),
         Command::Release(options) => block_on(release::run(&options, printer)),
         Command::Cosign(options) => block_on(cosign::run(&options, printer)),

@@ -1,4 +1,4 @@
-//! What has happened in a cluster. Nothing is stored for it: it is read from the records of hats, from Events and from proposals.
+//! What has happened in a cluster. Nothing is stored for it: it is read from the records of hats and runs, from Events and from proposals.
 
 mod filter;
 mod records;
@@ -48,14 +48,17 @@ pub async fn timeline(cluster: &Cluster, filter: &HistoryFilter, last: Option<us
 
     let ((records, of_records), (events, of_events), (proposals, of_proposals)) =
         tokio::try_join!(sources::records(cluster), sources::events(cluster), sources::proposals(cluster))?;
-    let mut entries = timeline::merge(records, events, &proposals);
+    let (runs, of_runs) = sources::runs(cluster).await?;
+    let mut entries = timeline::merge(records, events, &proposals, &runs);
     entries.retain(|entry| {
         filter.includes(entry.time)
             && filter.matches(entry.hat.as_deref(), entry.wearer.as_deref(), entry.node.as_deref())
     });
     let left_out = entries.len().saturating_sub(last.unwrap_or(usize::MAX));
     entries.drain(..left_out);
-    Ok(Timeline { schema: "hatrack.history/v1", entries, left_out, sources: vec![of_records, of_events, of_proposals] })
+
+    let sources = [of_records, of_events, of_proposals].into_iter().chain(of_runs).collect();
+    Ok(Timeline { schema: "hatrack.history/v1", entries, left_out, sources })
 }
 
 pub async fn usage(cluster: &Cluster, filter: &HistoryFilter) -> Result<Usage> {

@@ -12,6 +12,7 @@
 //! | `live` | follows a cluster for `top` and `mcp` |
 //! | `reading` | shows the last known state while the API server is away |
 //! | `ops` | reaches machines that take orders, and signs |
+//! | `runs` | finds the records of runs, and reaches their kept files |
 //! | `view` | formats data for people |
 //! | `output` | writes to stdout and stderr |
 
@@ -37,6 +38,7 @@ mod reading;
 #[cfg(test)]
 mod reference;
 mod registration;
+mod runs;
 mod starter;
 mod view;
 
@@ -50,7 +52,7 @@ use crate::output::Printer;
 fn main() -> ExitCode {
     // First, because options can name a time of today.
     let clock = clock::init();
-    let arguments = Arguments::parse();
+    let arguments = Arguments::try_parse().unwrap_or_else(|error| args::slurm::explained(error).exit());
     let printer = Printer::new(arguments.color.into());
     #[cfg(target_os = "macos")]
     allow_more_files();

@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 
 use hatrack_api::person::MANAGED_BY;
 use hatrack_api::{GROUP, access, build, run};
+use hatrack_store::names;
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, PolicyRule, Role, RoleBinding, RoleRef, Subject};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::ResourceExt;
@@ -168,7 +169,7 @@ pub enum Origin {
     Admin,
     /// The operator, for a worn hat.
     Hat,
-    /// The controller of runs or of builds, for the pod and its log.
+    /// The controller of runs or of builds, for the pod, its log and the stores.
     Run,
     Other,
 }
@@ -192,7 +193,11 @@ impl Grant {
         let run = metadata.labels.as_ref().and_then(|labels| labels.get(run::LABEL));
         let is_of_a_run = matches!(metadata.namespace.as_deref(), Some(run::NAMESPACE | build::NAMESPACE))
             && run.is_some_and(|uid| run::name_of(uid) == name);
+        let owner = metadata.labels.as_ref().and_then(|labels| labels.get(names::OWNER_LABEL)?.parse().ok());
+        let is_for_stores = matches!(metadata.namespace.as_deref(), Some(run::NAMESPACE | names::NAMESPACE))
+            && owner.is_some_and(|owner| names::of_wearer(&owner) == name);
         let origin = |user: &str| match access::hat_of_role_name(&name) {
+            _ if is_for_stores => Origin::Run,
             _ if is_admin && name == admin_binding_name(user) && subjects.len() == 1 => Origin::Admin,
             _ if role.name != name => Origin::Other,
             Some(_) => Origin::Hat,

@@ -159,6 +159,7 @@ impl Registration {
             interfaces: Some(inventory.interfaces),
             tunnel: before.and_then(|status| status.tunnel.clone()),
             runs: before.and_then(|status| status.runs),
+            lacks_disk: before.and_then(|status| status.lacks_disk),
             reserved_cpu_percent: before.and_then(|status| status.reserved_cpu_percent),
             gpu_allocator: before.and_then(|status| status.gpu_allocator),
             mesh: before.and_then(|status| status.mesh.clone()),

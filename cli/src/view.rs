@@ -19,6 +19,7 @@ pub mod order;
 pub mod people;
 pub mod phones;
 pub mod proposals;
+pub mod records;
 pub mod resources;
 pub mod runs;
 pub mod screen;

@@ -476,6 +476,12 @@ spec:
                 nullable: true
                 type: array
                 x-kubernetes-list-type: atomic
+              lacksDisk:
+                description: >-
+                  True while less than 15 % of the disk is free on which the results of runs are
+                  kept. No further run is placed here then.
+                nullable: true
+                type: boolean
               mesh:
                 description: The last report by radio. Written by the operator.
                 nullable: true

@@ -66,6 +66,15 @@ spec:
                       maxLength: 4096
                       nullable: true
                       type: string
+                    format:
+                      description: >-
+                        2 if the co-signer's program has shown `run.batch` and `run.secrets`. A binding
+                        with one of these needs it.
+                      format: uint32
+                      maximum: 1000.0
+                      minimum: 2.0
+                      nullable: true
+                      type: integer
                     signedAt:
                       description: Time of the co-signature by the co-signer's clock.
                       format: date-time
@@ -166,6 +175,128 @@ spec:
                   run.
                 nullable: true
                 properties:
+                  batch:
+                    description: >-
+                      Present if the run was submitted. Its files then come from a store, and the
+                      wearer may fetch all of its working folder.
+                    nullable: true
+                    properties:
+                      after:
+                        description: Runs of the same wearer that have to succeed first.
+                        items:
+                          description: A run of a submission, or all of them.
+                          properties:
+                            count:
+                              description: Number of runs in the array.
+                              format: uint32
+                              maximum: 1000.0
+                              minimum: 1.0
+                              nullable: true
+                              type: integer
+                            id:
+                              description: Tells submissions of the same name apart.
+                              maxLength: 32
+                              pattern: ^[0-9a-f]{32}$
+                              type: string
+                            index:
+                              description: >-
+                                The value of `HATRACK_ARRAY_INDEX`. Absent if the submission is no array, or if
+                                all of its runs are meant.
+                              format: uint32
+                              maximum: 999999.0
+                              minimum: 0.0
+                              nullable: true
+                              type: integer
+                            name:
+                              description: Name of the submission.
+                              maxLength: 253
+                              minLength: 1
+                              pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                              type: string
+                          required:
+                          - id
+                          - name
+                          type: object
+                        maxItems: 8
+                        type: array
+                      attempt:
+                        description: How often the run has been queued again when this binding is worn.
+                        format: uint32
+                        maximum: 100.0
+                        minimum: 0.0
+                        type: integer
+                      from:
+                        description: Files of an ended run of the same wearer, with which the working folder begins.
+                        nullable: true
+                        properties:
+                          id:
+                            description: Id of the run, as `hatrack runs -o wide` shows it.
+                            maxLength: 32
+                            pattern: ^[0-9a-f]{32}$
+                            type: string
+                          name:
+                            description: Name of the run.
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                            type: string
+                          path:
+                            description: A path below its working folder. Empty for all of that.
+                            maxLength: 256
+                            type: string
+                        required:
+                        - id
+                        - name
+                        - path
+                        type: object
+                      member:
+                        description: The submission, and the place of this run in it.
+                        properties:
+                          count:
+                            description: Number of runs in the array.
+                            format: uint32
+                            maximum: 1000.0
+                            minimum: 1.0
+                            nullable: true
+                            type: integer
+                          id:
+                            description: Tells submissions of the same name apart.
+                            maxLength: 32
+                            pattern: ^[0-9a-f]{32}$
+                            type: string
+                          index:
+                            description: >-
+                              The value of `HATRACK_ARRAY_INDEX`. Absent if the submission is no array, or if
+                              all of its runs are meant.
+                            format: uint32
+                            maximum: 999999.0
+                            minimum: 0.0
+                            nullable: true
+                            type: integer
+                          name:
+                            description: Name of the submission.
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                            type: string
+                        required:
+                        - id
+                        - name
+                        type: object
+                      requeue:
+                        description: >-
+                          How often the run is queued again, with its working folder, when its term ends
+                          or its machine is drained.
+                        format: uint32
+                        maximum: 100.0
+                        minimum: 0.0
+                        type: integer
+                    required:
+                    - member
+                    type: object
+                    x-kubernetes-validations:
+                    - message: attempt is at most requeue
+                      rule: "!has(self.attempt) || (has(self.requeue) && self.attempt <= self.requeue)"
                   build:
                     description: >-
                       The image to build from the files, in place of a command. The hat must have
@@ -283,9 +414,8 @@ spec:
                     nullable: true
                     properties:
                       bytes:
-                        description: Size of the archive.
+                        description: Size of the archive. The hat limits it.
                         format: int64
-                        maximum: 209715200.0
                         minimum: 1.0
                         type: integer
                       sha256:
@@ -302,6 +432,11 @@ spec:
                     maxLength: 256
                     pattern: ^[A-Za-z0-9][-A-Za-z0-9._:/@]*$
                     type: string
+                  keep:
+                    description: >-
+                      Whether the node keeps the working folder and the log after the end, for the
+                      hat's `keepDays`.
+                    type: boolean
                   output:
                     description: A folder or file below the working folder that the wearer may fetch.
                     maxLength: 256
@@ -322,6 +457,17 @@ spec:
                       type: integer
                     maxItems: 8
                     type: array
+                  secrets:
+                    description: Variables whose values are in a Secret that only the wearer can read.
+                    items:
+                      maxLength: 128
+                      pattern: ^[A-Za-z_][A-Za-z0-9_]*$
+                      type: string
+                    maxItems: 16
+                    type: array
+                    x-kubernetes-validations:
+                    - message: the hat sets NVIDIA_VISIBLE_DEVICES and the variables that begin with HATRACK_
+                      rule: self.all(name, !name.startsWith('HATRACK_') && name != 'NVIDIA_VISIBLE_DEVICES')
                   size:
                     description: Name of one of the hat's sizes.
                     maxLength: 63
@@ -340,6 +486,12 @@ spec:
                   rule: has(self.command) != has(self.build)
                 - message: a build has files, and no env, output, ports or terminal
                   rule: "!has(self.build) || (has(self.files) && !has(self.env) && !has(self.output) && !has(self.ports) && !has(self.terminal))"
+                - message: a build keeps nothing
+                  rule: "!has(self.build) || !has(self.keep)"
+                - message: batch and secrets need keep
+                  rule: (has(self.keep) && self.keep) || !(has(self.batch) || has(self.secrets))
+                - message: a submitted run has no output, ports or terminal
+                  rule: "!has(self.batch) || !(has(self.output) || has(self.ports) || has(self.terminal))"
               termSeconds:
                 description: |-
                   A shorter term than that of the hat, in seconds. It is not renewed, and lets the request use the time before a reservation. The request
@@ -452,6 +604,8 @@ spec:
               rule: "has(self.tunnelKey) ? (has(oldSelf.tunnelKey) && self.tunnelKey == oldSelf.tunnelKey) : (!has(oldSelf.tunnelKey) || (has(self.cosignedBy) ? self.cosignedBy.size() : 0) > (has(oldSelf.cosignedBy) ? oldSelf.cosignedBy.size() : 0) || (has(self.verdicts) ? self.verdicts.size() : 0) > (has(oldSelf.verdicts) ? oldSelf.verdicts.size() : 0))"
             - message: "spec.run is immutable: delete the binding and ask anew; to co-sign it, upgrade hatrack"
               rule: "has(self.run) ? (has(oldSelf.run) && self.run == oldSelf.run) : (!has(oldSelf.run) || (has(self.verdicts) ? self.verdicts.size() : 0) > (has(oldSelf.verdicts) ? oldSelf.verdicts.size() : 0))"
+            - message: "this run has parts that your hatrack cannot show: to co-sign it, upgrade hatrack"
+              rule: "!has(self.run) || !(has(self.run.batch) || has(self.run.secrets)) || !has(self.cosignedBy) || self.cosignedBy.all(entry, has(entry.format))"
             - message: spec.heartbeat cannot be added later, and its graceSeconds is immutable
               rule: "!has(self.heartbeat) || (has(oldSelf.heartbeat) && self.heartbeat.graceSeconds == oldSelf.heartbeat.graceSeconds)"
             - message: "spec.cosignedBy is append-only: a co-signature cannot be taken back"

@@ -202,6 +202,59 @@ spec:
                       Whether the wearers build images with `hatrack build`, instead of running
                       commands. `images` then has the image of the runner.
                     type: boolean
+                  cache:
+                    description: Who shares a cache.
+                    enum:
+                    - Wearer
+                    - Hat
+                    nullable: true
+                    type: string
+                  datasets:
+                    description: Volumes that all wearers see under `/datasets`.
+                    items:
+                      description: A volume that the wearers of a hat share.
+                      properties:
+                        claim:
+                          description: Name of a PersistentVolumeClaim in `society-runs`.
+                          maxLength: 253
+                          minLength: 1
+                          pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                          type: string
+                          x-kubernetes-validations:
+                          - message: the claim hatrack-store has the files of all wearers
+                            rule: self != 'hatrack-store'
+                        name:
+                          description: The volume is mounted at `/datasets/NAME`.
+                          maxLength: 63
+                          minLength: 1
+                          pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                          type: string
+                        writable:
+                          description: Whether runs may change it.
+                          type: boolean
+                      required:
+                      - claim
+                      - name
+                      type: object
+                    maxItems: 16
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
+                  exec:
+                    description: >-
+                      Whether a wearer may start further commands in its runs, and reach their ports.
+                      Not for a hat with co-signers.
+                    type: boolean
+                  imagePullSecrets:
+                    description: Secrets in `society-runs` with the passwords of registries.
+                    items:
+                      maxLength: 253
+                      minLength: 1
+                      pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                      type: string
+                    maxItems: 8
+                    type: array
                   images:
                     description: |-
                       Allowed images. `registry.example.org/ml/*` allows all below a path, `python:*` all tags, and `*` every image. The first entry without
@@ -212,6 +265,33 @@ spec:
                       type: string
                     maxItems: 32
                     minItems: 1
+                    type: array
+                  keepDays:
+                    description: >-
+                      Days for which the working folder and the log of an ended run stay on its node.
+                      Defaults to 7.
+                    format: uint32
+                    maximum: 365.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                  maxFiles:
+                    description: >-
+                      Maximum size of the files that a wearer sends with a run, such as `20Gi`.
+                      Defaults to 200Mi.
+                    nullable: true
+                    pattern: ^[1-9][0-9]{0,5}[MGT]i?$
+                    type: string
+                  secrets:
+                    description: >-
+                      Secrets in `society-runs` whose keys become variables of each run. Every wearer
+                      can print them.
+                    items:
+                      maxLength: 253
+                      minLength: 1
+                      pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                      type: string
+                    maxItems: 8
                     type: array
                   sizes:
                     description: Allowed sizes. The first is the default.
@@ -260,6 +340,15 @@ spec:
                     minimum: 1.0
                     nullable: true
                     type: integer
+                  stopSeconds:
+                    description: |-
+                      Seconds that a command gets to save its work. It gets SIGTERM this long before the term ends, and has this long after `hatrack release`.
+                      Without it, SIGTERM comes at the end, and SIGKILL 20 s later.
+                    format: uint32
+                    maximum: 3600.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
                   volume:
                     description: >-
                       Name of a PersistentVolumeClaim in `society-runs`. Each wearer has a folder of
@@ -269,6 +358,17 @@ spec:
                     nullable: true
                     pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
                     type: string
+                  wearerSecrets:
+                    description: >-
+                      The names that a wearer may pass with `--secret`. If absent, a hat with
+                      co-signers allows none, and another hat all.
+                    items:
+                      maxLength: 128
+                      pattern: ^[A-Za-z_][A-Za-z0-9_]*$
+                      type: string
+                    maxItems: 32
+                    nullable: true
+                    type: array
                 required:
                 - images
                 - sizes
@@ -276,6 +376,15 @@ spec:
                 x-kubernetes-validations:
                 - message: a build has no volume
                   rule: "!has(self.build) || !self.build || !has(self.volume)"
+                - message: a build has no secrets, imagePullSecrets, datasets or exec
+                  rule: "!has(self.build) || !self.build || !(has(self.secrets) || has(self.imagePullSecrets) || has(self.datasets) || has(self.exec))"
+                - message: a Secret whose name begins with wearer- belongs to one wearer
+                  rule: >-
+                    (!has(self.secrets) || self.secrets.all(name, !name.startsWith('wearer-'))) &&
+                    (!has(self.imagePullSecrets) || self.imagePullSecrets.all(name,
+                    !name.startsWith('wearer-')))
+                - message: the claim hatrack-store has the files of all wearers
+                  rule: "!has(self.volume) || self.volume != 'hatrack-store'"
               skills:
                 description: >-
                   Skills of the wearers. They are metadata for people and programs that look for
@@ -411,6 +520,8 @@ spec:
               rule: "!has(self.run) || !has(self.requirements) || !has(self.requirements.devices) || self.requirements.devices.all(d, d.class != 'phone')"
             - message: "a hat for builds has no requirements: a runner gets no devices, and goes to any node of its platform"
               rule: "!has(self.run) || !has(self.run.build) || !self.run.build || !has(self.requirements)"
+            - message: "a hat with co-signers has no run.exec or run.cache: they would run what nobody has signed"
+              rule: "!has(self.run) || !has(self.throttles) || !has(self.throttles.quorumGated) || !self.throttles.quorumGated || !((has(self.run.exec) && self.run.exec) || has(self.run.cache))"
             - message: "a hat with a port needs requirements: its service runs on a node"
               rule: "!has(self.port) || has(self.requirements)"
             - message: "a hat with a port needs maxWearers: 1, because its wearers would share one service"
@@ -478,6 +589,39 @@ spec:
                 items:
                   type: string
                 maxItems: 4096
+                type: array
+                x-kubernetes-list-type: atomic
+              datasets:
+                description: The same for the claims of `spec.run.datasets`.
+                items:
+                  description: Where a PersistentVolumeClaim can be mounted.
+                  properties:
+                    claim:
+                      description: Name of the claim.
+                      maxLength: 253
+                      type: string
+                    exclusive:
+                      description: Whether only one node can mount it at a time.
+                      type: boolean
+                    missing:
+                      description: Whether the claim does not exist, or is being deleted.
+                      type: boolean
+                    nodes:
+                      description: Names of the only nodes that can mount it, sorted. Absent if all can.
+                      items:
+                        maxLength: 51
+                        type: string
+                      maxItems: 4096
+                      nullable: true
+                      type: array
+                    singlePod:
+                      description: Whether it is exclusive, and only one run can mount it there.
+                      type: boolean
+                  required:
+                  - claim
+                  type: object
+                  x-kubernetes-map-type: atomic
+                maxItems: 16
                 type: array
                 x-kubernetes-list-type: atomic
               lifetimeWearers:

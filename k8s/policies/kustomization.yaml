@@ -15,6 +15,7 @@ resources:
   - records.yaml
   - statuses.yaml
   - limits.yaml
+  - run-inputs.yaml
   - changes.yaml
   - operator-approvals.yaml
   - operator-fence.yaml

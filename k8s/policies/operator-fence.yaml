@@ -51,7 +51,7 @@ spec:
     - expression: variables.labels.all(key, key == variables.marker || key.startsWith('society.zeta.io/'))
       message: "the operator's grants may not have other labels: some of them add the rules to roles of people"
       reason: Forbidden
-    - expression: "!has(request.namespace) || (!request.namespace.startsWith('kube-') && !(request.namespace in ['society-system', 'society-runs', 'society-builds', 'society-registry', 'society-peers', 'society-enrollment']))"
+    - expression: "!has(request.namespace) || (!request.namespace.startsWith('kube-') && !(request.namespace in ['society-system', 'society-runs', 'society-store', 'society-builds', 'society-registry', 'society-peers', 'society-enrollment']))"
       messageExpression: "'the operator may not grant in the namespace ' + request.namespace"
       message: the operator may not grant in a system namespace
       reason: Forbidden

@@ -15,7 +15,7 @@ metadata:
 rules:
   - apiGroups: [society.zeta.io]
     resources: [hatbindings]
-    verbs: [get, list, watch, delete]
+    verbs: [get, list, watch, patch, delete]
   - apiGroups: [society.zeta.io]
     resources: [hats, hatpolicies, hatswaps]
     verbs: [get]
@@ -50,7 +50,7 @@ rules:
   - apiGroups: [batch]
     resources: [jobs]
     verbs: [get, list, watch, create, patch, delete]
-  # It patches only the deadline.
+  # It patches only the deadline, and the addresses of the stores.
   - apiGroups: [""]
     resources: [pods]
     verbs: [get, list, watch, patch]
@@ -66,13 +66,17 @@ rules:
     verbs: [patch]
   - apiGroups: [rbac.authorization.k8s.io]
     resources: [roles, rolebindings]
+    verbs: [get, create, patch, delete]
+  # The keys of wearers, and their own secrets.
+  - apiGroups: [""]
+    resources: [secrets]
     verbs: [get, create, patch]
   # Only to grant them to wearers: RBAC lets nobody grant more than it has.
   - apiGroups: [""]
     resources: [pods/log]
     verbs: [get]
   - apiGroups: [""]
-    resources: [pods/attach, pods/portforward]
+    resources: [pods/attach, pods/exec, pods/portforward]
     verbs: [get, create]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -181,3 +185,126 @@ subjects:
   - kind: ServiceAccount
     name: hatrack-operator
     namespace: society-system
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: hatrack:runs
+  namespace: society-store
+  annotations:
+    argocd.argoproj.io/sync-wave: "3"
+rules:
+  - apiGroups: [""]
+    resources: [configmaps]
+    verbs: [get, list, watch, create, patch, delete]
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [list]
+  - apiGroups: [rbac.authorization.k8s.io]
+    resources: [rolebindings]
+    verbs: [get, list, create, patch, delete]
+  - apiGroups: [rbac.authorization.k8s.io]
+    resources: [roles]
+    resourceNames: ["hatrack:store-client"]
+    verbs: [bind]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: hatrack:runs
+  namespace: society-store
+  annotations:
+    argocd.argoproj.io/sync-wave: "3"
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: hatrack:runs
+subjects:
+  - kind: ServiceAccount
+    name: hatrack-runs
+    namespace: society-system
+---
+# The controller binds each wearer to this with its first run.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: hatrack:store-client
+  namespace: society-store
+  annotations:
+    argocd.argoproj.io/sync-wave: "3"
+rules:
+  - apiGroups: [""]
+    resources: [configmaps]
+    verbs: [get, list, watch, delete]
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [get, list]
+  - apiGroups: [""]
+    resources: [pods/portforward]
+    verbs: [get, create]
+---
+# `hatrack submit` looks for the namespace.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: hatrack:store-exists
+  namespace: society-store
+  annotations:
+    argocd.argoproj.io/sync-wave: "3"
+rules:
+  - apiGroups: [""]
+    resources: [namespaces]
+    resourceNames: [society-store]
+    verbs: [get]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: hatrack:store-exists
+  namespace: society-store
+  annotations:
+    argocd.argoproj.io/sync-wave: "3"
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: hatrack:store-exists
+subjects:
+  - apiGroup: rbac.authorization.k8s.io
+    kind: Group
+    name: system:authenticated
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: hatrack-store
+  namespace: society-store
+  annotations:
+    argocd.argoproj.io/sync-wave: "3"
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: hatrack:store
+  namespace: society-store
+  annotations:
+    argocd.argoproj.io/sync-wave: "3"
+rules:
+  - apiGroups: [""]
+    resources: [configmaps]
+    verbs: [get, list]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: hatrack:store
+  namespace: society-store
+  annotations:
+    argocd.argoproj.io/sync-wave: "3"
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: hatrack:store
+subjects:
+  - kind: ServiceAccount
+    name: hatrack-store
+    namespace: society-store

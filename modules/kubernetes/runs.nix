@@ -1,4 +1,4 @@
-# The component for `hatrack run`: the control planes apply its controller, and each member of Kubernetes runs the kubelet plugin.
+# The component for `hatrack run`: the control planes apply its controller and its stores, and each member of Kubernetes runs the kubelet plugin.
 {
   config,
   lib,

@@ -71,5 +71,9 @@ for file in "$MANIFESTS"/{namespace,fence}.yaml; do
   [ ! -e "$file" ] || apply "$file"
 done
 apply "$MANIFESTS/rbac.yaml"
+if [ -e "$MANIFESTS/daemonset.yaml" ]; then
+  apply "$MANIFESTS/store.yaml"
+  kubectl create --dry-run=client --output json --filename "$MANIFESTS/daemonset.yaml" | with_common_tag | apply -
+fi
 manifest=$(kubectl create --dry-run=client --output json --filename "$MANIFESTS/deployment.yaml")
 deploy society-system "$name" "$manifest"

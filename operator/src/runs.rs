@@ -3,9 +3,12 @@
 //!
 //! | module | job |
 //! |---|---|
-//! | [`begin`] | creates the Job of an Active binding, suspended |
+//! | [`begin`] | creates the record of a run, and the Job of an Active binding, suspended |
 //! | [`tend`] | takes a Job from there to its deletion |
 //! | [`objects`] | the Job, the claim and the wearer's role |
+//! | [`kept`](mod@kept), [`access`] | the pod of a run whose files stay on its node, and the wearer's key for them |
+//! | [`records`], [`outcome`] | how a run stands, for as long as its files stay |
+//! | [`queue`] | the runs without a Job: `--after`, `--requeue`, and those that never start |
 //! | [`runner`], [`peaks`] | the pod of a build, and the memory that it has needed |
 //! | [`state`] | why a run waits, and why it has ended |
 //! | [`requests`] | reads and writes the API server |
@@ -13,17 +16,22 @@
 //! Watches only say when to reconcile. Each step reads its objects from the API server and writes what they lack, so the process can end
 //! between any two writes. A run starts at most once, because a finalizer keeps its Job for as long as its binding exists.
 
+mod access;
 mod begin;
 mod container;
+mod kept;
 mod objects;
+mod outcome;
 mod peaks;
+mod queue;
+mod records;
 mod requests;
 mod runner;
 mod state;
 mod tend;
 
 use std::process::ExitCode;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::{FutureExt, StreamExt};
@@ -31,15 +39,19 @@ use hatrack_api::HatBinding;
 use hatrack_api::run::{self, Kind};
 use hatrack_client::Decoded;
 use hatrack_service::log::chain;
+use hatrack_store::names::{self, RECORD_LABEL};
 use k8s_openapi::api::batch::v1::Job;
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use kube::core::PartialObjectMeta;
 use kube::runtime::controller::{self, Action, Controller};
-use kube::runtime::reflector::ObjectRef;
-use kube::runtime::watcher;
+use kube::runtime::reflector::{self, ObjectRef};
+use kube::runtime::{WatchStreamExt, watcher};
 use kube::{Api, ResourceExt};
+use tokio::sync::Notify;
 
+use self::begin::Beginner;
 pub use self::objects::Origin;
+use self::queue::Queue;
 pub use self::requests::Requests;
 pub use self::state::is_over;
 pub use self::tend::{ended_at, kept};
@@ -66,17 +78,27 @@ async fn reconcile(options: &Runs, kind: Kind) {
     let ours = all.clone().labels(run::LABEL);
     let limits = controller::Config::default().concurrency(CONCURRENCY);
     let job_of = move |binding: &str| ObjectRef::new(&run::name_of(binding)).within(namespace);
-    let helper_image = options.helper_image.clone();
 
-    let bindings =
-        Controller::new(Api::<Decoded<HatBinding>>::all(client.clone()), all.clone()).with_config(limits.clone()).run(
-            move |binding, requests: Arc<Requests>| {
-                let image = helper_image.clone();
-                async move { begin::reconcile(&requests, &binding, &image).await.map(|()| Action::await_change()) }
-            },
-            move |binding, error, _| retry(&*binding, error, kind),
-            Arc::clone(&requests),
-        );
+    let changed = Arc::new(Notify::new());
+    let (records, writer) = reflector::store();
+    let helper_image = options.helper_image.clone();
+    let beginner =
+        Beginner { requests: (*requests).clone(), helper_image, records: records.clone(), served: Mutex::default() };
+
+    let bindings = Controller::new(Api::<Decoded<HatBinding>>::all(client.clone()), all.clone());
+    let queue =
+        Queue { requests: (*requests).clone(), records, bindings: bindings.store(), changed: Arc::clone(&changed) };
+    let bindings = bindings.with_config(limits.clone()).run(
+        async |binding, beginner: Arc<Beginner>| beginner.reconcile(&binding).await.map(|()| Action::await_change()),
+        move |binding, error, _| retry(&*binding, error, kind),
+        Arc::new(beginner),
+    );
+
+    // Builds have no records.
+    let records =
+        watcher(Api::<ConfigMap>::namespaced(client.clone(), names::NAMESPACE), all.clone().labels(RECORD_LABEL));
+    let records = records.default_backoff().reflect(writer).take(if kind == Kind::Command { usize::MAX } else { 0 });
+    let records = records.map(|event| event.err().map(controller::Error::QueueError));
 
     let jobs = Controller::new(Metadata::<Job>::namespaced(client.clone(), namespace), ours.clone())
         .with_config(limits)
@@ -91,8 +113,13 @@ async fn reconcile(options: &Runs, kind: Kind) {
         );
 
     tracing::info!("reconciling {}s", kind.noun());
-    let errors = futures::stream::select(bindings.map(Result::err).boxed_local(), jobs.map(Result::err).boxed_local());
-    crate::controller::drive(errors, |error| hint(error, kind)).await;
+    let all = [bindings.map(Result::err).boxed_local(), jobs.map(Result::err).boxed_local(), records.boxed_local()];
+    let errors = futures::stream::select_all(all).inspect(|_| changed.notify_one());
+
+    tokio::select! {
+        () = crate::controller::drive(errors, |error| hint(error, kind)) => {}
+        () = queue.run(), if kind == Kind::Command => {}
+    }
 }
 
 /// The operator's hints are about its own credentials and manifests.
@@ -102,7 +129,7 @@ fn hint(error: &ApiError, kind: Kind) -> Option<&'static str> {
             Some("run `hatrack manifests crds builds | kubectl apply -f -` with this version")
         }
         Reason::Forbidden | Reason::NotFound => {
-            Some("run `hatrack manifests crds runs | kubectl apply -f -` with this version")
+            Some("run `hatrack manifests crds policies runs | kubectl apply -f -` with this version")
         }
         Reason::Credentials | Reason::Unauthorized => {
             Some("run it in its pod, or set --kubeconfig to a kubeconfig of its service account in society-system")

@@ -5,6 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
+use kube::ResourceExt;
 use kube::api::DynamicObject;
 
 use crate::kubectl::built;
@@ -26,9 +27,11 @@ fn expected(object: &DynamicObject) -> i32 {
         "ConfigMap" | "HatPolicy" | "NetworkPolicy" => 1,
         "ValidatingAdmissionPolicy" | "ValidatingAdmissionPolicyBinding" => 2,
         "Service" | "ServiceAccount" | "ClusterRole" | "ClusterRoleBinding" | "Role" | "RoleBinding" => 3,
+        // The store's claims are bound at once. Any other may wait for its first pod.
+        "PersistentVolume" | "PersistentVolumeClaim" if object.name_any().starts_with("hatrack-store") => 3,
         "Deployment" | "PersistentVolumeClaim" => 4,
         // Their health waits for machines and people, and the last wave is the one that Argo CD does not wait for.
-        "ClusterNode" | "CronJob" | "Hat" | "HatBinding" => 5,
+        "ClusterNode" | "CronJob" | "DaemonSet" | "Hat" | "HatBinding" => 5,
         other => panic!("in which wave is a {other} applied?"),
     }
 }

@@ -78,6 +78,7 @@ hosts
     hatrack-backup
     hatrack-close-streams
     hatrack-dra
+    hatrack-entrypoint
     hatrack-fleet
     hatrack-init
     hatrack-install

@@ -92,6 +92,9 @@ pods-operator: setup-pods
 pods-runs: setup-pods
 	$(STEP) $(CARGO_TEST) --test runs
 
+pods-batch: setup-pods
+	$(STEP) $(CARGO_TEST) --test batch
+
 builds-usage: setup-builds
 	$(STEP) $(CARGO_TEST) --test builds -- usage::
 

@@ -21,6 +21,8 @@ pub struct Inputs<'a> {
     /// `status.worn`; `None` until the assigned hats are known.
     pub worn: Option<Vec<WornHat>>,
     pub tunnel: Option<Tunnel>,
+    /// Whether the disk for the results of runs is nearly full.
+    pub lacks_disk: bool,
     pub now: Timestamp,
     /// Whether `discovery.settle` is over: then silent sources no longer delay a write.
     pub settled: bool,
@@ -75,6 +77,7 @@ fn status_step(inputs: &Inputs, node: &ClusterNode, class: Class) -> Step {
     let desired = ClusterNodeStatus {
         tunnel: inputs.tunnel.clone(),
         runs: inputs.config.runs.then_some(true),
+        lacks_disk: inputs.lacks_disk.then_some(true),
         reserved_cpu_percent: Some(inputs.config.reserved_cpu_percent.min(100).into()).filter(|percent| *percent > 0),
         gpu_allocator: Some(inputs.config.gpu_allocator).filter(|allocator| *allocator != GpuAllocator::Hats),
         ..desired
@@ -142,6 +145,7 @@ mod tests {
             node,
             worn: Some(Vec::new()),
             tunnel: None,
+            lacks_disk: false,
             now,
             settled,
         })
@@ -202,6 +206,7 @@ mod tests {
                 node: Some(&node(&json!(null))),
                 worn: Some(Vec::new()),
                 tunnel: None,
+                lacks_disk: false,
                 now: Timestamp::UNIX_EPOCH,
                 settled: true,
             };

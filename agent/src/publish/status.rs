@@ -28,6 +28,7 @@ pub fn desired(
         interfaces: Some(inventory.interfaces.clone()),
         tunnel: None,
         runs: None,
+        lacks_disk: None,
         reserved_cpu_percent: None,
         gpu_allocator: None,
         mesh: None,

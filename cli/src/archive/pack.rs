@@ -10,6 +10,8 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use tar::{Builder, EntryType, Header};
 
+use super::select::Selection;
+
 const WRITING: &str = "failed to write the archive";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -23,6 +25,19 @@ pub enum Modes {
 pub fn pack(root: &Path, paths: &BTreeSet<PathBuf>, mut writer: impl Write) -> anyhow::Result<()> {
     let mut packer = Packer::new(&mut writer, Modes::Plain);
     packer.add_all(root, paths, Path::new(""))?;
+    packer.finish()
+}
+
+/// The same for a selection, which can have links to follow.
+pub fn pack_selection(root: &Path, selection: &Selection, mut writer: impl Write) -> anyhow::Result<()> {
+    let mut packer = Packer::new(&mut writer, Modes::Plain);
+
+    for path in &selection.paths {
+        let source =
+            if selection.followed.contains(path) { root.join(path).canonicalize() } else { Ok(root.join(path)) };
+        let added = source.and_then(|source| packer.append(&source, path));
+        added.with_context(|| format!("failed to pack `{}`", path.display()))?;
+    }
     packer.finish()
 }
 

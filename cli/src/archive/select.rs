@@ -1,4 +1,4 @@
-//! Chooses the files of an archive. Paths are relative, and no link is followed.
+//! Chooses the files of an archive. Paths are relative, and only a link that the user names is followed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
@@ -9,6 +9,7 @@ use std::process::Command;
 
 use anyhow::Context;
 use ignore::WalkBuilder;
+use ignore::gitignore::{Gitignore, GitignoreBuilder};
 
 use super::dockerignore::Rules;
 use crate::errors::CommandError;
@@ -24,6 +25,10 @@ pub struct Selection {
     pub files: usize,
     /// What git ignores, empty folders, old results, sockets, pipes and devices. A folder ends with a slash.
     pub left_out: Vec<String>,
+    /// The links that count as what they lead to.
+    pub followed: BTreeSet<PathBuf>,
+    /// The links that lead to something here, and will lead nowhere there.
+    pub dangling: Vec<String>,
     /// Bytes in the archive by the first part of the path.
     sizes: BTreeMap<PathBuf, u64>,
     bytes: u64,
@@ -38,20 +43,37 @@ pub fn all(root: &Path) -> anyhow::Result<BTreeSet<PathBuf>> {
     Ok(selection.paths)
 }
 
-/// The files of a folder that git does not ignore, and the paths in `include`. It fails as soon as that is more than `limit` bytes.
-///
-/// Old results in `output` stay here: they would come back, in the place of what has changed meanwhile.
-pub fn of_project(root: &Path, include: &[PathBuf], output: Option<&Path>, limit: u64) -> anyhow::Result<Selection> {
+/// What a user has said about the files of a project.
+#[derive(Default)]
+pub struct Wishes<'a> {
+    pub include: &'a [PathBuf],
+    /// Patterns as in .gitignore.
+    pub exclude: &'a [String],
+    /// Where results are expected. Old ones stay here, unless git tracks them: they would take the place of newer ones.
+    pub results: &'a [PathBuf],
+}
+
+/// The files of a folder that git does not ignore, changed by the wishes. It fails as soon as that is more than `limit` bytes.
+pub fn of_project(root: &Path, wishes: &Wishes<'_>, limit: u64) -> anyhow::Result<Selection> {
+    let hint = "leave large files out with `--exclude`, and keep data in the image or a data set of the hat; `--no-files` sends none";
+    let mut selection = Selection { hint, ..Selection::default() };
+    let excluded = patterns(root, wishes.exclude)?;
+
     // Outside a repository, the folder's own .gitignore counts, and none above it.
     let is_in_git = root.ancestors().any(|folder| folder.join(".git").exists());
-    let hint =
-        "list large files in .gitignore, and keep data in the image or the hat's volume; `--no-files` sends none";
-    let (mut selection, mut walk) = (Selection { hint, ..Selection::default() }, WalkBuilder::new(root));
-    let results = output.map(|output| root.join(output));
-    walk.hidden(false).ignore(false).require_git(is_in_git).parents(is_in_git);
-    walk.filter_entry(move |entry| entry.file_name() != ".git" && Some(entry.path()) != results.as_deref());
+    let results: BTreeSet<PathBuf> = wishes.results.iter().map(|path| root.join(path)).collect();
+    let rules = excluded.clone();
+    let mut walk = WalkBuilder::new(root);
+    walk.hidden(false).ignore(false).require_git(is_in_git).parents(is_in_git).filter_entry(move |entry| {
+        let is_ours = entry.file_name().as_bytes().starts_with(b".hatrack-");
+        let is_excluded = rules.matched(entry.path(), entry.file_type().is_some_and(|kind| kind.is_dir())).is_ignore();
+
+        entry.file_name() != ".git" && !is_ours && !is_excluded && !results.contains(entry.path())
+    });
     selection.add(root, &walk, limit)?;
-    for path in tracked(root).into_iter().filter(|path| output.is_none_or(|output| !path.starts_with(output))) {
+
+    for path in tracked(root).into_iter().filter(|path| !excluded.matched_path_or_any_parents(path, false).is_ignore())
+    {
         if !selection.paths.contains(&path)
             && !is_behind_link(root, &path)
             && root.join(&path).is_file()
@@ -60,23 +82,27 @@ pub fn of_project(root: &Path, include: &[PathBuf], output: Option<&Path>, limit
             selection.add(root, WalkBuilder::new(root.join(path)).standard_filters(false), limit)?;
         }
     }
+
     // A clone has no empty folders, and must give the same digest. The command may expect that of its results.
     selection.paths.retain(|path| !is_folder(&root.join(path)));
-    selection
-        .paths
-        .extend(output.filter(|output| is_folder(&root.join(output)) && !is_behind_link(root, output)).map(Into::into));
-    for path in include {
-        fs::symlink_metadata(root.join(path)).with_context(|| format!("failed to include `{}`", path.display()))?;
-        anyhow::ensure!(!is_behind_link(root, path), "failed to include `{}`: it is behind a link", path.display());
-        if root.join(path).is_symlink() {
-            selection.paths.insert(path.clone());
-        } else {
-            selection.add(root, WalkBuilder::new(root.join(path)).standard_filters(false), limit)?;
-        }
+    let expected = wishes.results.iter().filter(|path| is_folder(&root.join(path)) && !is_behind_link(root, path));
+    selection.paths.extend(expected.cloned());
+
+    for path in wishes.include {
+        selection.include(root, path, limit).with_context(|| format!("failed to include `{}`", path.display()))?;
     }
     selection.add_parents();
     selection.left_out = selection.missing(root)?;
+    selection.dangling = selection.dangling(root);
     Ok(selection)
+}
+
+fn patterns(root: &Path, patterns: &[String]) -> anyhow::Result<Gitignore> {
+    let mut builder = GitignoreBuilder::new(root);
+    for pattern in patterns {
+        builder.add_line(None, pattern.trim_start_matches("./")).context("a pattern of `--exclude` is invalid")?;
+    }
+    Ok(builder.build()?)
 }
 
 /// The files and folders of a build context that the rules do not exclude. It fails as soon as that is more than `limit` bytes.
@@ -119,6 +145,7 @@ impl Selection {
         for entry in walk.build() {
             let entry = entry.context("failed to list the files")?;
             let (path, metadata) = (entry.path().strip_prefix(root)?, entry.metadata()?);
+            let metadata = if self.followed.contains(path) { entry.path().metadata()? } else { metadata };
             let can_be_sent = metadata.is_file() || metadata.is_dir() || metadata.is_symlink();
             let Some(first) = path.iter().next().filter(|_| can_be_sent && self.paths.insert(path.to_owned())) else {
                 continue;
@@ -132,6 +159,35 @@ impl Selection {
             }
         }
         Ok(())
+    }
+
+    /// A link is followed if it leads out of the project. Any other is sent as it is.
+    fn include(&mut self, root: &Path, path: &Path, limit: u64) -> anyhow::Result<()> {
+        let here = root.join(path);
+        let is_link = fs::symlink_metadata(&here)?.is_symlink();
+        if is_link && here.canonicalize().map_or(true, |target| target.starts_with(root)) {
+            self.paths.insert(path.to_owned());
+            return Ok(());
+        }
+
+        for link in parents(path).chain([path]).filter(|link| root.join(link).is_symlink()) {
+            self.files -= usize::from(self.paths.remove(link) && !self.followed.contains(link) && self.files > 0);
+            self.followed.insert(link.to_owned());
+        }
+        self.add(root, WalkBuilder::new(here).standard_filters(false), limit)
+    }
+
+    fn dangling(&self, root: &Path) -> Vec<String> {
+        let is_dangling = |link: &&PathBuf| {
+            let is_relative = fs::read_link(root.join(link)).is_ok_and(|target| target.is_relative());
+            let target = root.join(link).canonicalize().ok().filter(|_| is_relative && !self.followed.contains(*link));
+
+            target.is_some_and(|target| {
+                target != root && !target.strip_prefix(root).is_ok_and(|inner| self.paths.contains(inner))
+            })
+        };
+
+        self.paths.iter().filter(is_dangling).map(|link| link.display().to_string()).collect()
     }
 
     fn add_parents(&mut self) {

@@ -58,6 +58,8 @@ fn write(
         }
         EntryType::Directory => {}
         EntryType::Symlink if target != Target::Computer => {
+            // The files of an earlier run can be there.
+            _ = fs::remove_file(root.join(path));
             symlink(entry.link_name()?.context("the link is empty")?, root.join(path))?;
         }
         EntryType::Regular => {

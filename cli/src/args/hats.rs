@@ -188,15 +188,27 @@ pub struct Graph {
     pub last_known: LastKnownOption,
 }
 
-/// Take a hat off, or withdraw a request.
+/// Take hats off, or withdraw requests.
+///
+/// The name of an array ends all of its runs. A command gets the `stopSeconds` of its hat to save its work, and its results stay.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   hatrack release repair-x7k2p
-  hatrack release -n farm repair-x7k2p")]
+  hatrack release -n farm repair-x7k2p trainer-m4c9z")]
 pub struct Release {
-    #[command(flatten)]
-    pub binding: BindingName,
+    /// Names of bindings, runs or arrays
+    #[arg(value_name = "BINDING", required = true, value_parser = binding_name)]
+    pub names: Vec<String>,
+
+    /// Give a command only 20 s to end, whatever its hat allows
+    #[arg(long)]
+    pub now: bool,
+
+    /// Namespace of the bindings [default: that of the kubeconfig; in a folder `default`]
+    #[arg(short, long, value_name = "NAME", value_parser = object_name)]
+    pub namespace: Option<String>,
+
     #[command(flatten)]
     pub cluster: ClusterOptions,
 }

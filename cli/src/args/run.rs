@@ -1,12 +1,12 @@
-//! Commands about runs.
+//! `hatrack run`.
 
 use std::path::{Component, Path, PathBuf};
 
-use clap::{Args, Subcommand};
-use hatrack_api::run::{RESULTS_PORT, Variable};
+use clap::Args;
+use hatrack_api::run::{RESULTS_PORT, Variable, WORK};
+use hatrack_store::path::{InvalidPath, WorkPath};
 
 use super::options::ClusterOptions;
-use super::values::object_name;
 use super::wear::RequestOptions;
 
 /// Run a command in the cluster, on the devices of a hat.
@@ -14,6 +14,8 @@ use super::wear::RequestOptions;
 /// Requests the hat, sends the files of this folder that git does not ignore, runs the command in a container, shows its output, and takes
 /// the hat off. Ctrl-C stops the command. The exit code is that of the command, and 0 only if all went well. The last line on stderr says why the
 /// run has ended.
+///
+/// The working folder and the log stay in the cluster for some days, for `hatrack fetch` and `hatrack logs`. For long work, use `hatrack submit`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -23,38 +25,20 @@ Examples:
   hatrack run trainer --detach -- python train.py")]
 #[command(mut_arg("node", |node| node.help("Run only on this node [default: the best that fits]")))]
 #[command(mut_arg("grace", |grace| grace.help("How long the run goes on while this computer sleeps or is cut off, from 5s to 24h [default: 2m]")))]
-#[expect(clippy::struct_excessive_bools, reason = "they are flags")]
 pub struct Run {
     #[command(flatten)]
     pub request: RequestOptions,
 
-    /// Command to run, with its arguments
-    #[arg(last = true, required = true, value_name = "COMMAND")]
-    pub command: Vec<String>,
+    #[command(flatten)]
+    pub command: CommandOptions,
 
-    /// Image of the container; the part that an entry of the hat has can be left out [default: the hat's first]
-    #[arg(long, value_name = "IMAGE")]
-    pub image: Option<String>,
+    /// Copy this folder or file back when the command ends, also after a failure; `.` is all that the command has written
+    #[arg(long, value_name = "PATH", value_parser = work_path)]
+    pub output: Vec<WorkPath>,
 
-    /// Size, by its name in the hat [default: the hat's first]
-    #[arg(long, value_name = "NAME")]
-    pub size: Option<String>,
-
-    /// Set a variable; everybody who may read bindings can read it
-    #[arg(short, long, value_name = "NAME=VALUE", value_parser = variable)]
-    pub env: Vec<Variable>,
-
-    /// Also send this file or folder, although git ignores it
-    #[arg(long, value_name = "PATH", value_parser = inner_path)]
-    pub include: Vec<PathBuf>,
-
-    /// Send no files
-    #[arg(long, conflicts_with = "include")]
-    pub no_files: bool,
-
-    /// Copy this folder or file back when the command ends, also after a failure
-    #[arg(long, value_name = "PATH", value_parser = inner_path)]
-    pub output: Option<PathBuf>,
+    /// Copy the output into this folder [default: the current one]
+    #[arg(long, value_name = "DIR", requires = "output")]
+    pub to: Option<PathBuf>,
 
     /// Forward a port on this computer's loopback to the command
     #[arg(long, value_name = "[LOCAL:]PORT", value_parser = forward)]
@@ -68,45 +52,48 @@ pub struct Run {
     #[arg(short, long, conflicts_with_all = ["output", "port", "tty"])]
     pub detach: bool,
 
+    #[command(flatten)]
+    pub cluster: ClusterOptions,
+}
+
+/// What `run` and `submit` run.
+#[derive(Debug, Args)]
+pub struct CommandOptions {
+    /// Command to run, with its arguments
+    #[arg(last = true, required = true, value_name = "COMMAND")]
+    pub command: Vec<String>,
+
+    /// Image of the container; the part that an entry of the hat has can be left out [default: the hat's first]
+    #[arg(long, value_name = "IMAGE")]
+    pub image: Option<String>,
+
+    /// Size, by its name in the hat [default: the hat's first]
+    #[arg(long, value_name = "NAME")]
+    pub size: Option<String>,
+
+    /// Set a variable; everybody who may read bindings can read it
+    #[arg(short, long, value_name = "NAME=VALUE", value_parser = public_variable)]
+    pub env: Vec<Variable>,
+
+    /// Pass this variable of your shell, so that only you and administrators can read it
+    #[arg(long, value_name = "NAME")]
+    pub secret: Vec<String>,
+
+    /// Also send this file or folder, although git ignores it or it is behind a link
+    #[arg(long, value_name = "PATH", value_parser = inner_path)]
+    pub include: Vec<PathBuf>,
+
+    /// Do not send what this pattern matches, as in .gitignore
+    #[arg(long, value_name = "PATTERN")]
+    pub exclude: Vec<String>,
+
+    /// Send no files
+    #[arg(long, conflicts_with_all = ["include", "exclude"])]
+    pub no_files: bool,
+
     /// Only print what would run, with the digest of the files and all that is left out
     #[arg(long = "dry-run")]
     pub only_prints: bool,
-
-    #[command(flatten)]
-    pub cluster: ClusterOptions,
-}
-
-/// Show the output of a run, until a day after its end.
-#[derive(Debug, Args)]
-pub struct Logs {
-    /// Name of the binding
-    #[arg(value_name = "NAME", value_parser = object_name)]
-    pub name: String,
-
-    /// Go on until the run ends, and end with the exit code of its command; Ctrl-C leaves it running
-    #[arg(short, long)]
-    pub follow: bool,
-
-    /// Namespace of the binding [default: that of the kubeconfig]
-    #[arg(short, long, value_name = "NAME", value_parser = object_name)]
-    pub namespace: Option<String>,
-
-    #[command(flatten)]
-    pub cluster: ClusterOptions,
-}
-
-/// What the pod of a run does with its working folder.
-#[derive(Debug, Subcommand)]
-pub enum RunFiles {
-    /// Unpack the archive on stdin, and fail unless it is this one.
-    Receive {
-        sha256: String,
-        bytes: u64,
-        #[arg(long)]
-        keep_modes: bool,
-    },
-    /// Send this folder or file to each connection.
-    Serve { folder: PathBuf },
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -116,7 +103,7 @@ pub struct Forward {
     pub remote: u16,
 }
 
-fn forward(text: &str) -> Result<Forward, String> {
+pub(super) fn forward(text: &str) -> Result<Forward, String> {
     let (local, remote) = text.split_once(':').unwrap_or((text, text));
     match (local.parse(), remote.parse()) {
         (_, Ok(RESULTS_PORT)) => Err("hatrack uses this port of the pod itself".to_owned()),
@@ -128,6 +115,16 @@ fn forward(text: &str) -> Result<Forward, String> {
 pub(super) fn variable(text: &str) -> Result<Variable, String> {
     let (name, value) = text.split_once('=').ok_or("must be NAME=VALUE")?;
     Ok(Variable { name: name.to_owned(), value: value.to_owned() })
+}
+
+fn public_variable(text: &str) -> Result<Variable, String> {
+    variable(text).map_err(|rule| format!("{rule}; `--secret NAME` passes a variable of your shell"))
+}
+
+pub(super) fn work_path(text: &str) -> Result<WorkPath, String> {
+    let inner = text.strip_prefix(WORK).and_then(|rest| rest.strip_prefix('/')).unwrap_or(text);
+
+    WorkPath::new(inner).ok().filter(|_| !text.is_empty()).ok_or_else(|| InvalidPath.to_string())
 }
 
 fn inner_path(text: &str) -> Result<PathBuf, String> {

@@ -210,7 +210,8 @@ pub fn past_time(text: &str) -> Result<Timestamp, String> {
 
 /// A duration such as `90s` or `8h`.
 pub fn duration(text: &str) -> Result<Duration, String> {
-    let span = text.parse::<jiff::SignedDuration>().ok().and_then(|span| Duration::try_from(span).ok());
+    let with_days = || text.parse::<jiff::Span>().ok()?.to_duration(jiff::SpanRelativeTo::days_are_24_hours()).ok();
+    let span = text.parse().ok().or_else(with_days).and_then(|span| Duration::try_from(span).ok());
     span.filter(|span| !span.is_zero()).ok_or_else(|| "must be a duration such as `90s`, `10m` or `8h`".to_owned())
 }
 

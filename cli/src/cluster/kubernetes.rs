@@ -14,6 +14,7 @@ pub mod quotas;
 mod records;
 mod runs;
 mod society;
+mod store;
 mod targets;
 mod tokens;
 mod unreadable;
@@ -36,6 +37,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 pub use self::account::{AccountToken, authority_data};
+pub use self::runs::Forwarding;
 use self::unreadable::Flaws;
 use super::copies::Copies;
 use super::kind::{Kind, Namespaced};

@@ -4,6 +4,7 @@ use std::cell::Cell;
 
 use hatrack_api::HatBinding;
 use hatrack_api::hat_binding::Cosignature;
+use hatrack_api::run::Run;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::args::Cosign;
@@ -31,6 +32,7 @@ pub async fn run(options: &Cosign, printer: &Printer) -> anyhow::Result<Exit> {
             spiffe_id: me.clone(),
             signed_at: signed_at.clone(),
             attestation: options.attestation.clone(),
+            format: binding.spec.run.as_ref().and_then(Run::signature_format),
         };
         spec.cosigned_by.push(entry);
         Ok(Some(spec))

@@ -1,4 +1,6 @@
-//! `hatrack logs`: the output of a run.
+//! `hatrack logs`: the output of a run. It comes from the store of its node, or else from the kubelet.
+
+mod kept;
 
 use hatrack_api::hat_binding::Phase;
 use hatrack_api::run::{Kind, container};
@@ -16,12 +18,38 @@ use crate::cluster::kubernetes::Kubernetes;
 use crate::errors::{self, CommandError};
 use crate::exit::Exit;
 use crate::output::Printer;
+use crate::runs;
 use crate::view::bindings;
 
 pub async fn run(options: &Logs, printer: &Printer) -> anyhow::Result<Exit> {
     let cluster = Cluster::open(&options.cluster).await?;
     let kubernetes = super::run::kubernetes(&cluster, Kind::Command)?;
-    let (name, namespace) = (&options.name, options.namespace.as_deref().unwrap_or_else(|| cluster.namespace()));
+    let name = &options.run.name;
+    let record = runs::only(runs::named(&cluster, options.run.namespace.as_deref(), name).await?, name)?;
+
+    let mut signals = Signals::open()?;
+    if let Some(record) = record {
+        tokio::select! {
+            shown = Box::pin(kept::show(&cluster, kubernetes, record, options, printer)) => if let Some(exit) = shown? {
+                return Ok(exit);
+            },
+            code = signals.next() => return Ok(Exit::Code(code)),
+        }
+    }
+    tokio::select! {
+        exit = Box::pin(from_kubelet(&cluster, kubernetes, options, printer)) => exit,
+        code = signals.next() => Ok(Exit::Code(code)),
+    }
+}
+
+async fn from_kubelet(
+    cluster: &Cluster,
+    kubernetes: &Kubernetes,
+    options: &Logs,
+    printer: &Printer,
+) -> anyhow::Result<Exit> {
+    let name = &options.run.name;
+    let namespace = options.run.namespace.as_deref().unwrap_or_else(|| cluster.namespace());
     let binding = cluster.binding(namespace, name).await?;
     if binding.as_ref().is_some_and(|binding| binding.spec.run.is_none()) {
         return Err(CommandError::refused(format!("the binding {name} is no run"), "`hatrack run` makes one").into());
@@ -46,7 +74,7 @@ pub async fn run(options: &Logs, printer: &Printer) -> anyhow::Result<Exit> {
             });
             return Ok(Exit::No);
         }
-        if let Some(code) = until_begun(&cluster, &binding, &job).await? {
+        if let Some(code) = until_begun(cluster, &binding, &job).await? {
             return Ok(Exit::Code(code));
         }
         state = job.look().await?;
@@ -57,21 +85,21 @@ pub async fn run(options: &Logs, printer: &Printer) -> anyhow::Result<Exit> {
         );
         return Err(CommandError::refused(message, "only the wearer may read the output").into());
     }
+
+    printer.note("no store has this log, and the node keeps only the newest part of a long one");
     if options.follow {
-        let mut signals = Signals::open()?;
         let followed = async {
             let state = job.until(|state| state.has_started(container::COMMAND) || state.cause.is_some()).await?;
-            Ok(job.with_cause(log::follow(&job, state).await?).await.conclude(printer))
+            Ok(job.with_cause(log::follow(&job, state, options.tail).await?).await.conclude(printer))
         };
         return tokio::select! {
             exit = followed => exit,
             () = job.is_unread() => Ok(Exit::Success),
-            code = signals.next() => Ok(Exit::Code(code)),
         };
     }
     let mut shown = Ok(());
     if state.has_started(container::COMMAND) {
-        shown = log::show(&job, &state.pod_name(), &mut Cursor::default(), false).await?;
+        shown = log::show(&job, &state.pod_name(), &mut Cursor::new(options.tail), false).await?;
     }
     let exit = shown.map_or_else(|error| errors::report(&error, printer), |()| Exit::Success);
     if state.is_over() {

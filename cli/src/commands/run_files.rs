@@ -1,4 +1,8 @@
-//! `hatrack run-files`: the two containers beside the command of a run.
+//! `hatrack run-files`: the containers beside the command of a run, and the store.
+
+mod prepare;
+#[cfg(target_os = "linux")]
+mod store;
 
 use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
@@ -18,8 +22,11 @@ pub const ABSENT: &str = "absent";
 
 const BUFFER: usize = 1 << 16;
 
-pub fn run(verb: &RunFiles) -> anyhow::Result<Exit> {
-    match verb {
+pub async fn run(verb: RunFiles) -> anyhow::Result<Exit> {
+    match &verb {
+        RunFiles::Prepare { preparation } => prepare::run(preparation).await?,
+        #[cfg(target_os = "linux")]
+        RunFiles::Store(options) => return crate::exit::until_terminated(store::run(options)).await,
         RunFiles::Receive { sha256, bytes, keep_modes } => {
             let target = if *keep_modes { Target::Runner } else { Target::Pod };
             receive(io::stdin().take(*bytes), sha256, Path::new("."), target)?;

@@ -11,6 +11,7 @@ use hatrack_api::run::Run;
 use hatrack_hats::throttles::Held;
 use hatrack_hats::{Moment, obstacles, placement};
 use hatrack_service::untrusted::clean;
+use hatrack_store::record::{Record, State};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
 use k8s_openapi::jiff::tz::TimeZone;
@@ -31,9 +32,12 @@ use crate::output::style::{self, paint};
 use crate::output::{Printer, lines};
 use crate::view::inventory::indented;
 use crate::view::table::{Cell, Column, Table};
-use crate::view::{age, bindings, health, order, runs, wearer};
+use crate::view::{age, bindings, health, order, records, runs, wearer};
 
 const SCHEMA: &str = "hatrack.why/v1";
+
+/// Most runs of an array in an answer for a model.
+const MAX_RUNS: usize = 10;
 
 pub async fn run(options: &Why, printer: &Printer) -> anyhow::Result<Exit> {
     let cluster = Cluster::open(&options.cluster).await?;
@@ -47,12 +51,17 @@ pub async fn run(options: &Why, printer: &Printer) -> anyhow::Result<Exit> {
     let binding = match found.as_slice() {
         [binding] => binding,
         [] => {
+            let records = crate::runs::named(&cluster, Some(&namespace), name).await?;
+            if !records.is_empty() {
+                return explain_runs(&cluster, &records, options, printer).await;
+            }
+
             let namespace = (!options.all_namespaces).then_some(namespace.as_str());
             return Err(missing_binding::error(name, namespace, &snapshot.bindings, cluster.folder()));
         }
         several => return Err(ambiguous(several).into()),
     };
-    let answer = Answer::of(&snapshot, cluster.folder(), binding, snapshot::now());
+    let answer = Answer::of(&snapshot, cluster.folder(), binding, snapshot::now()).with_record(&cluster, binding).await;
     let output = options.output.output;
     if !printer.structured(output, &answer)? {
         let text = match output {
@@ -64,15 +73,41 @@ pub async fn run(options: &Why, printer: &Printer) -> anyhow::Result<Exit> {
     Ok(if answer.worn && !answer.is_faulty() { Exit::Success } else { Exit::No })
 }
 
+/// For a run whose binding is gone, or an array.
+async fn explain_runs(cluster: &Cluster, found: &[Record], options: &Why, printer: &Printer) -> anyhow::Result<Exit> {
+    match found {
+        [record] if record.state.is_ended() && matches!(options.output.output, Format::Table | Format::Wide) => {
+            let ago = record.ended_at.map(|time| age::ago(time, clock::now())).unwrap_or_default();
+            let node = record.node.as_ref().map(|node| format!(" on {node}")).unwrap_or_default();
+            let heading =
+                format!("the run of {} with {} has ended {ago}{node}", wearer::short(&record.wearer), record.hat);
+            let outcome = indented(&records::outcome(record), 2, printer.width);
+            printer.data(&format!(
+                "{}  {}\n{outcome}",
+                paint(style::HEADING, &clean(&record.name)),
+                clean(&heading)
+            ))?;
+        }
+        _ => super::runs::print(cluster, found, false, &options.output, printer).await?,
+    }
+    Ok(Exit::No)
+}
+
 /// The answer for a binding, as in the JSON output.
 pub async fn answer(cluster: &Cluster, namespace: &str, name: &str) -> anyhow::Result<Value> {
     let snapshot = cluster.snapshot_with_umwelts().await?;
     let is_selected =
         |binding: &&HatBinding| binding.name_any() == name && binding.namespace().as_deref() == Some(namespace);
     let binding = snapshot.bindings.iter().find(is_selected);
-    let binding =
-        binding.ok_or_else(|| missing_binding::error(name, Some(namespace), &snapshot.bindings, cluster.folder()))?;
-    Ok(serde_json::to_value(Answer::of(&snapshot, cluster.folder(), binding, snapshot::now()))?)
+
+    let Some(binding) = binding else {
+        return match crate::runs::named(cluster, Some(namespace), name).await?.as_slice() {
+            [] => Err(missing_binding::error(name, Some(namespace), &snapshot.bindings, cluster.folder())),
+            found => Ok(serde_json::to_value(records::document(&found[..found.len().min(MAX_RUNS)]))?),
+        };
+    };
+    let answer = Answer::of(&snapshot, cluster.folder(), binding, snapshot::now());
+    Ok(serde_json::to_value(answer.with_record(cluster, binding).await)?)
 }
 
 fn ambiguous(bindings: &[&HatBinding]) -> CommandError {
@@ -109,6 +144,9 @@ struct Answer {
     requested_at: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     run: Option<Run>,
+    /// Why the command of a worn hat has not started.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    run_waits: Option<String>,
     cosigned_by: Vec<Cosignature>,
     conditions: Vec<Condition>,
     nodes: Vec<NodeAnswer>,
@@ -193,7 +231,10 @@ impl Answer {
         if is_stuck {
             changes.push("see the operator's log: the API server may have rejected a write".to_owned());
         }
-        changes.extend(start.iter().map(|start| effect_of_waiting(start, now.wall)));
+        // The forecast does not know how other runs end.
+        if hatrack_api::batch::hold(binding).is_none() {
+            changes.extend(start.iter().map(|start| effect_of_waiting(start, now.wall)));
+        }
         if waits && snapshot.lacks_umwelts {
             changes.push(snapshot::WITHOUT_UMWELTS.to_owned());
         }
@@ -213,6 +254,7 @@ impl Answer {
             start: start.map(|start| start.document(now.wall, &TimeZone::system())),
             requested_at: binding.spec.requested_at.as_ref().map(|at| at.0.to_string()),
             run: binding.spec.run.clone(),
+            run_waits: None,
             cosigned_by: binding.spec.cosigned_by.clone(),
             conditions: binding.status.as_ref().map(|status| status.conditions.clone()).unwrap_or_default(),
             nodes,
@@ -220,8 +262,21 @@ impl Answer {
         }
     }
 
+    /// Adds what the record of a run says, if the user may read it.
+    async fn with_record(self, cluster: &Cluster, binding: &HatBinding) -> Self {
+        let Cluster::Kubernetes(kubernetes) = cluster else { return self };
+        let record = crate::runs::of_binding(kubernetes, binding).await.ok().flatten();
+
+        Self {
+            run_waits: record
+                .filter(|record| self.worn && record.state == State::Starting)
+                .and_then(|record| record.cause),
+            ..self
+        }
+    }
+
     fn is_faulty(&self) -> bool {
-        self.problem.as_ref().is_some_and(|problem| health::is_fault(problem.reason))
+        self.run_waits.is_some() || self.problem.as_ref().is_some_and(|problem| health::is_fault(problem.reason))
     }
 
     fn text(&self, binding: &HatBinding, width: Option<usize>) -> String {
@@ -271,6 +326,7 @@ impl Answer {
         let now = clock::now();
         let state = clean(&self.state(binding, now));
         let problem = self.problem.iter().map(|problem| format!("{}: {}", problem.reason, problem.message));
+        let problem = problem.chain(self.run_waits.iter().map(|why| format!("the command has not started: {why}")));
         let lack = bindings::lack_of_authority(binding).map(str::to_owned);
         let start =
             self.start.as_ref().filter(|start| start.is_telling()).map(|start| format!("start: {}", start.text));

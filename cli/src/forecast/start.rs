@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hatrack_api::HatBinding;
 use hatrack_api::hat::SuccessionPolicy;
 use hatrack_api::hat_binding::Phase;
+use hatrack_api::{HatBinding, batch};
 use hatrack_hats::throttles::Rule;
 use hatrack_hats::{Moment, Periods, World, placement, succession, umwelts, why};
 use jiff::tz::TimeZone;
@@ -176,8 +176,8 @@ fn predict(snapshot: &Snapshot, now: Moment, effort: Effort, is_sought: impl Fn(
 /// Why a rule holds a request for good, so that only a new one can be admitted.
 fn final_refusal(world: &World, uid: &str, binding: &HatBinding, now: Moment) -> Option<String> {
     let held = why(world, uid, now)?.err()?;
-    let is_final =
-        held.rule == Rule::Succession || (held.rule == Rule::Identity && umwelts::held(world, binding).is_none());
+    let is_final = (held.rule == Rule::Succession && batch::hold(binding).as_ref() != Some(&held.message))
+        || (held.rule == Rule::Identity && umwelts::held(world, binding).is_none());
 
     is_final.then_some(held.message)
 }

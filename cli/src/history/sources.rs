@@ -6,6 +6,7 @@ use anyhow::Result;
 use hatrack_api::hat_policy::throttle::SWAP_RETENTION_DAYS;
 use hatrack_api::{GROUP, HatPolicy, HatSwap, Proposal};
 use hatrack_hats::retention;
+use hatrack_store::record::Record as RunRecord;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Event;
 use kube::ResourceExt;
@@ -143,6 +144,22 @@ pub async fn existing_bindings(cluster: &Cluster) -> Result<Existing> {
     let at = clock::now();
     let bindings = unless_forbidden(cluster.bindings(None).await)?;
     Ok(Existing { at, uids: bindings.map(|bindings| bindings.iter().filter_map(ResourceExt::uid).collect()) })
+}
+
+/// The records of runs. A cluster without a store has no such source.
+pub async fn runs(cluster: &Cluster) -> Result<(Vec<RunRecord>, Option<Source>)> {
+    let Cluster::Kubernetes(kubernetes) = cluster else { return Ok(Default::default()) };
+    if !kubernetes.has_store().await? {
+        return Ok(Default::default());
+    }
+
+    let found = crate::runs::records(kubernetes, None).await?;
+    let times = found.iter().flatten().filter_map(|record| record.ended_at);
+    let source = Source {
+        is_read: found.is_some(),
+        ..Source::new("runs", times, "each is kept for at least 8 days after its end")
+    };
+    Ok((found.unwrap_or_default(), Some(source)))
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use std::collections::{HashMap, HashSet};
 
 use hatrack_api::{GROUP, Proposal};
+use hatrack_store::record::Record as RunRecord;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Event;
 use kube::ResourceExt;
@@ -15,11 +16,11 @@ use crate::view::proposals;
 #[derive(Debug, Default, Serialize)]
 pub struct Entry {
     pub time: Timestamp,
-    /// `record`, `event` or `proposal`.
+    /// `record`, `event`, `proposal` or `run`.
     pub source: &'static str,
     /// The name of the record, Event or proposal.
     pub name: String,
-    /// One word: the event of a record, the reason of an Event, `Proposed` or `Approved`.
+    /// One word: the event of a record, the reason of an Event, `Proposed`, `Approved`, or the state of a run.
     pub what: String,
     /// What it is about: `HatBinding farm/repair-x7k2p`.
     pub about: String,
@@ -41,7 +42,7 @@ pub struct Entry {
 type Transitions<'a> = HashMap<&'a str, Vec<&'a Record>>;
 
 /// The oldest first. Within a second, records are in the order in which they were written.
-pub fn merge(mut records: Vec<Record>, events: Vec<Event>, proposals: &[Proposal]) -> Vec<Entry> {
+pub fn merge(mut records: Vec<Record>, events: Vec<Event>, proposals: &[Proposal], runs: &[RunRecord]) -> Vec<Entry> {
     // A folder does not store that order. There the older binding comes first, as it is usually the one that makes room.
     records.sort_by_key(|record| record.time);
     let mut ranks = HashMap::new();
@@ -57,8 +58,25 @@ pub fn merge(mut records: Vec<Record>, events: Vec<Event>, proposals: &[Proposal
     let others = events.into_iter().filter(|event| !announced.contains(event.name_any().as_str()));
     entries.extend(others.filter_map(|event| of_event(event, &transitions)));
     entries.extend(proposals.iter().flat_map(of_proposal));
+    entries.extend(runs.iter().filter_map(of_run));
     entries.sort_by_key(|entry| entry.time);
     entries
+}
+
+fn of_run(run: &RunRecord) -> Option<Entry> {
+    Some(Entry {
+        time: run.ended_at?,
+        source: "run",
+        name: run.name.clone(),
+        what: run.state.to_string(),
+        about: format!("Run {}/{}", run.namespace, run.name),
+        hat: Some(run.hat.clone()),
+        wearer: Some(run.wearer.clone()),
+        node: run.node.clone(),
+        reason: run.exit_code.map(|code| format!("Exit{code}")),
+        message: run.cause.clone().unwrap_or_default(),
+        ..Entry::default()
+    })
 }
 
 fn of_record(record: &Record, transitions: &Transitions<'_>) -> Entry {
@@ -158,7 +176,7 @@ mod tests {
     fn an_enrollment_belongs_to_its_node() {
         let event = json!({"metadata": {"name": "a"}, "eventTime": "2026-01-01T00:00:00.000000Z", "action": "Approved", "reason": "Machine",
             "involvedObject": {"kind": "CertificateSigningRequest", "name": "a"}, "related": {"kind": "ClusterNode", "name": "gpu-2"}});
-        let entries = merge(Vec::new(), vec![serde_json::from_value(event).unwrap()], &[]);
+        let entries = merge(Vec::new(), vec![serde_json::from_value(event).unwrap()], &[], &[]);
         assert_eq!((entries[0].what.as_str(), entries[0].node.as_deref()), ("Approved", Some("gpu-2")));
     }
 }

@@ -11,10 +11,12 @@ use hatrack_api::hat_binding::Phase;
 use hatrack_api::{Agent, ClusterNode, Hat, HatBinding, HatPolicy, HatSwap, Pheromone, Proposal, Umwelt};
 use hatrack_hats::Moment;
 use hatrack_ops::protocol::HeldRequest;
+use hatrack_store::id::Id;
+use hatrack_store::record::Record;
 use k8s_openapi::jiff::Timestamp;
 
 use super::last_known::LastKnown;
-use super::{bindings, changes, proposals, transitions};
+use super::{bindings, changes, proposals, records, transitions};
 use crate::clock;
 use crate::cluster::copies::Copies;
 use crate::cluster::kind::Kind;
@@ -89,6 +91,15 @@ pub struct Event {
     pub text: String,
 }
 
+/// The kind of the event for the end of a run.
+const RUN: &str = "run";
+
+impl Event {
+    pub fn is_end_of_run(&self) -> bool {
+        self.kind == RUN
+    }
+}
+
 #[derive(Debug, Default)]
 pub struct ClusterView {
     pub name: String,
@@ -110,6 +121,8 @@ pub struct ClusterView {
     pub is_held_unknown: bool,
     /// Changes since the start that have no record, the latest first.
     events: VecDeque<Event>,
+    /// The ends of the last runs, with their ids, the latest first.
+    run_ends: Vec<(Id, Event)>,
     /// Why the last request failed. Empty while the cluster answers.
     pub error: String,
     forecast: Mutex<CachedStarts>,
@@ -363,7 +376,18 @@ impl ClusterView {
         self.records.save(copies, now);
     }
 
-    /// All events, the latest first: records, and changes since the start.
+    /// Takes note of a run, if it has ended.
+    pub fn add_run(&mut self, run: &Record) {
+        let Some(at) = run.ended_at.filter(|_| self.run_ends.iter().all(|(known, _)| *known != run.id)) else { return };
+        let event =
+            Event { at, kind: RUN, about: format!("{}/{}", run.namespace, run.name), text: records::outcome(run) };
+
+        let position = self.run_ends.partition_point(|(_, known)| known.at > at);
+        self.run_ends.insert(position, (run.id.clone(), event));
+        self.run_ends.truncate(MAX_EVENTS);
+    }
+
+    /// All events, the latest first: records, the ends of runs, and changes since the start.
     pub fn events(&self) -> Vec<Event> {
         let mut records: Vec<&HatSwap> = self.records.all.iter().collect();
         records.sort_by_key(|record| Reverse(record.spec.occurred_at.0));
@@ -373,7 +397,8 @@ impl ClusterView {
             about: transitions::binding_key(record),
             text: transitions::sentence(record),
         });
-        let mut events: Vec<Event> = records.chain(self.events.iter().cloned()).collect();
+        let runs = self.run_ends.iter().map(|(_, event)| event);
+        let mut events: Vec<Event> = records.chain(self.events.iter().chain(runs).cloned()).collect();
         events.sort_by_key(|event| Reverse(event.at));
         events.truncate(MAX_EVENTS);
         events

@@ -1,5 +1,6 @@
 //! Formats runs.
 
+use hatrack_api::batch::Batch;
 use hatrack_api::build::Build;
 use hatrack_api::run::{Run, RunLimits, Size};
 
@@ -21,7 +22,7 @@ fn build_command(build: &Build) -> Vec<String> {
     ["hatrack", "build"].map(String::from).into_iter().chain(options).chain(no_cache).collect()
 }
 
-fn quoted(word: &str) -> String {
+pub fn quoted(word: &str) -> String {
     shlex::Quoter::new().allow_nul(true).quote(word).map_or_else(|_| word.to_owned(), Into::into)
 }
 
@@ -29,6 +30,7 @@ fn quoted(word: &str) -> String {
 pub fn lines(run: &Run) -> Vec<String> {
     let mut lines = vec![command(run), format!("in {}, size {}", run.image, run.size)];
     lines.extend(run.env.iter().map(|variable| format!("with {}={}", variable.name, quoted(&variable.value))));
+    lines.extend(run.secrets.iter().map(|name| format!("with {name} set to a secret value of the wearer")));
     let files = run.files.iter();
     lines.extend(files.map(|files| {
         format!("with files of {}, SHA-256 {}", amount::of_files(files.bytes.unsigned_abs()), files.sha256)
@@ -38,7 +40,29 @@ pub fn lines(run: &Run) -> Vec<String> {
     if run.output.is_some() || !run.ports.is_empty() {
         lines.push("the wearer can reach its ports".to_owned());
     }
+    lines.extend(run.batch.iter().flat_map(of_batch));
     lines
+}
+
+fn of_batch(batch: &Batch) -> Vec<String> {
+    let from =
+        batch.from.as_ref().map(|from| format!("with /work/{} of the run {} ({})", from.path, from.name, from.id));
+    let index = batch.member.index.map(|index| format!("with HATRACK_ARRAY_INDEX={index}"));
+    let after = batch.after.iter().map(|member| format!("after the success of {}", member.full_name()));
+    let attempt = (batch.requeue > 0).then(|| {
+        format!(
+            "as attempt {} of at most {}, each with the working folder of the one before",
+            batch.attempt + 1,
+            batch.requeue + 1
+        )
+    });
+
+    from.into_iter()
+        .chain(index)
+        .chain(after)
+        .chain(attempt)
+        .chain(["the wearer can fetch all of /work".to_owned()])
+        .collect()
 }
 
 /// `cpu 8, memory 32Gi`.

@@ -53,7 +53,12 @@ fn answer(session: &Session, line: &str, code: i32) -> Value {
 
 #[test]
 fn released_commands_and_options_still_exist() {
-    must_have("hatrack.txt", &released::usage_with_aliases(Path::new(HATRACK), &[("op go", "op resume")]));
+    let mut usage = released::usage_with_aliases(Path::new(HATRACK), &[("op go", "op resume")]);
+
+    // What takes several arguments also takes one.
+    let single: Vec<String> = usage.iter().filter_map(|line| Some(line.strip_suffix("...")?.to_owned())).collect();
+    usage.extend(single);
+    must_have("hatrack.txt", &usage);
 }
 
 #[test]

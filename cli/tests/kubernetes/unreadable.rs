@@ -89,7 +89,7 @@ async fn commands_name_what_they_cannot_read_and_go_on() {
     })
     .await;
     assert_eq!(run(&kubeconfig, "release judged").await.code, 0);
-    assert!(!run(&kubeconfig, "bindings").await.stderr.contains("cannot be read"));
+    assert!(!run(&kubeconfig, "bindings").await.stderr.contains("default/judged"));
 }
 
 #[tokio::test]

@@ -61,6 +61,9 @@ pub const MAX_DEVICES: i64 = 64;
     .message("a container gets no phones: use tunnel instead of run, which brings them to the wearer's computer"))]
 #[x_kube(validation = Rule::new("!has(self.run) || !has(self.run.build) || !self.run.build || !has(self.requirements)")
     .message("a hat for builds has no requirements: a runner gets no devices, and goes to any node of its platform"))]
+#[x_kube(validation = Rule::new("!has(self.run) || !has(self.throttles) || !has(self.throttles.quorumGated) || !self.throttles.quorumGated || \
+    !((has(self.run.exec) && self.run.exec) || has(self.run.cache))")
+    .message("a hat with co-signers has no run.exec or run.cache: they would run what nobody has signed"))]
 #[x_kube(validation = Rule::new("!has(self.port) || has(self.requirements)")
     .message("a hat with a port needs requirements: its service runs on a node"))]
 #[x_kube(validation = Rule::new("!has(self.port) || (has(self.maxWearers) && self.maxWearers == 1)")
@@ -133,6 +136,26 @@ impl HatSpec {
     /// Whether `tunnel` is true.
     pub fn has_tunnel(&self) -> bool {
         self.tunnel == Some(true)
+    }
+
+    /// Whether a request needs co-signers.
+    pub fn needs_cosigners(&self) -> bool {
+        self.throttles.as_ref().is_some_and(|throttles| throttles.quorum_gated == Some(true))
+    }
+
+    /// The size of a run, or why this hat, which has this name, does not allow the run.
+    pub fn size_of(&self, name: &str, run: &crate::run::Run) -> Result<&crate::run::Size, String> {
+        let limits = self.run.as_ref();
+        let limits = limits.ok_or_else(|| format!("the request is for a run, which the hat {name} does not grant"))?;
+
+        let allows = |secret: &String| match &limits.wearer_secrets {
+            Some(allowed) => allowed.contains(secret),
+            None => !self.needs_cosigners(),
+        };
+        match run.secrets.iter().find(|secret| !allows(secret)) {
+            Some(secret) => Err(format!("the hat {name} does not allow the secret {secret}")),
+            None => limits.size_of(name, run),
+        }
     }
 
     /// Whether the hat gives devices, and neither has permissions, supervises a hat nor needs co-signers.
@@ -347,6 +370,11 @@ pub struct HatStatus {
     /// Where `spec.run.volume` can be mounted. Absent if the hat has no volume, or the operator may not read it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub volume: Option<VolumeStatus>,
+    /// The same for the claims of `spec.run.datasets`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16))]
+    #[x_kube(merge_strategy = ListMerge::Atomic)]
+    pub datasets: Vec<VolumeStatus>,
     /// Conditions by type: `GraphValid`, `QuorumReached`, and `RequirementsValid` while an expression does not compile.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]

@@ -7,6 +7,7 @@
 
 pub mod access;
 pub mod agent;
+pub mod batch;
 pub mod build;
 pub mod cluster_node;
 pub mod crds;
@@ -26,6 +27,7 @@ pub mod proposal;
 pub mod quantity;
 pub mod resources;
 pub mod run;
+mod submission;
 pub mod umwelt;
 
 pub use agent::Agent;

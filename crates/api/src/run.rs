@@ -9,10 +9,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::build::{self, Build};
 use crate::resources::{self, Resources};
+use crate::submission::Batch;
 use crate::{patterns, quantity};
 
 /// Namespace of the Jobs, pods, claims and volumes of runs.
 pub const NAMESPACE: &str = "society-runs";
+
+/// The namespace of the stores, which keep the files of runs, and of the records of runs.
+pub const STORE_NAMESPACE: &str = "society-store";
 
 /// Label of the objects of a run, with the UID of its binding.
 pub const LABEL: &str = "society.zeta.io/run";
@@ -32,8 +36,11 @@ pub const RESULTS_PORT: u16 = 61_999;
 /// Seconds between SIGTERM and SIGKILL. With the time to notice the end, it is below the 30 s that a node has to stop a hat.
 pub const STOP_SECONDS: i64 = 20;
 
-/// Maximum size of the archive of a run's files, in bytes.
+/// Maximum size of the archive of a run's files, in bytes, unless the hat has `maxFiles`.
 pub const MAX_FILES: i64 = 200 << 20;
+
+/// Days for which the files of an ended run stay, unless the hat has `keepDays`.
+pub const KEEP_DAYS: u32 = 7;
 
 /// The beginning of [`annotation::CAUSE`] if the command has ended by itself.
 pub const COMMAND_ENDED: &str = "the command has ended";
@@ -43,6 +50,9 @@ pub const RAN_OUT_OF_MEMORY: &str = "the command ran out of memory";
 
 /// The reason that Kubernetes gives for a container in which a process was killed for lack of memory.
 pub const OUT_OF_MEMORY: &str = "OOMKilled";
+
+/// Pattern of the name of a variable.
+const VARIABLE: &str = "^[A-Za-z_][A-Za-z0-9_]*$";
 
 /// Names of the containers of a run.
 pub mod container {
@@ -62,6 +72,8 @@ pub mod annotation {
     pub const WAITS: &str = "society.zeta.io/waits";
     /// Why the run has ended. It is written once.
     pub const CAUSE: &str = "society.zeta.io/cause";
+    /// Id of the run, if the node keeps its working folder and its log.
+    pub const KEPT: &str = "society.zeta.io/kept";
 }
 
 /// What [`name_of`] puts before the UID.
@@ -101,7 +113,14 @@ impl Kind {
 
 /// What the wearers of a hat may run.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
-#[x_kube(validation = Rule::new("!has(self.build) || !self.build || !has(self.volume)").message("a build has no volume"))]
+#[x_kube(
+    validation = Rule::new("!has(self.build) || !self.build || !has(self.volume)").message("a build has no volume"),
+    validation = Rule::new("!has(self.build) || !self.build || !(has(self.secrets) || has(self.imagePullSecrets) || has(self.datasets) || has(self.exec))")
+        .message("a build has no secrets, imagePullSecrets, datasets or exec"),
+    validation = Rule::new("(!has(self.secrets) || self.secrets.all(name, !name.startsWith('wearer-'))) && (!has(self.imagePullSecrets) || self.imagePullSecrets.all(name, !name.startsWith('wearer-')))")
+        .message("a Secret whose name begins with wearer- belongs to one wearer"),
+    validation = Rule::new("!has(self.volume) || self.volume != 'hatrack-store'").message("the claim hatrack-store has the files of all wearers")
+)]
 #[serde(rename_all = "camelCase")]
 pub struct RunLimits {
     /// Allowed images. `registry.example.org/ml/*` allows all below a path, `python:*` all tags, and `*` every image. The first entry without
@@ -130,6 +149,78 @@ pub struct RunLimits {
     /// Whether the wearers build images with `hatrack build`, instead of running commands. `images` then has the image of the runner.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub build: bool,
+
+    /// Days for which the working folder and the log of an ended run stay on its node. Defaults to 7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 365))]
+    pub keep_days: Option<u32>,
+
+    /// Seconds that a command gets to save its work. It gets SIGTERM this long before the term ends, and has this long after `hatrack release`.
+    /// Without it, SIGTERM comes at the end, and SIGKILL 20 s later.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 3600))]
+    pub stop_seconds: Option<u32>,
+
+    /// Whether a wearer may start further commands in its runs, and reach their ports. Not for a hat with co-signers.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub exec: bool,
+
+    /// Secrets in `society-runs` whose keys become variables of each run. Every wearer can print them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 8), inner(length(min = 1, max = 253), regex(pattern = patterns::NAME)))]
+    pub secrets: Vec<String>,
+
+    /// Secrets in `society-runs` with the passwords of registries.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 8), inner(length(min = 1, max = 253), regex(pattern = patterns::NAME)))]
+    pub image_pull_secrets: Vec<String>,
+
+    /// The names that a wearer may pass with `--secret`. If absent, a hat with co-signers allows none, and another hat all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 32), inner(length(max = 128), regex(pattern = VARIABLE)))]
+    pub wearer_secrets: Option<Vec<String>>,
+
+    /// Volumes that all wearers see under `/datasets`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16))]
+    #[x_kube(merge_strategy = ListMerge::Map(vec!["name".to_owned()]))]
+    pub datasets: Vec<Dataset>,
+
+    /// Who shares the folder `/cache` on each node. Without it, there is none. Not for a hat with co-signers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cache: Option<Cache>,
+
+    /// Maximum size of the files that a wearer sends with a run, such as `20Gi`. Defaults to 200Mi.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(regex(pattern = patterns::BYTES))]
+    pub max_files: Option<String>,
+}
+
+/// A volume that the wearers of a hat share.
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct Dataset {
+    /// The volume is mounted at `/datasets/NAME`.
+    #[schemars(length(min = 1, max = 63), regex(pattern = patterns::LABEL))]
+    pub name: String,
+    /// Name of a PersistentVolumeClaim in `society-runs`.
+    #[schemars(length(min = 1, max = 253), regex(pattern = patterns::NAME))]
+    #[x_kube(validation = Rule::new("self != 'hatrack-store'").message("the claim hatrack-store has the files of all wearers"))]
+    pub claim: String,
+    /// Whether runs may change it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub writable: bool,
+}
+
+/// Who shares a cache.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Cache {
+    /// The runs of one wearer.
+    Wearer,
+    /// The runs of all wearers of the hat, who must trust each other.
+    Hat,
 }
 
 impl RunLimits {
@@ -157,6 +248,9 @@ impl RunLimits {
         if !self.allows(&run.image) {
             return Err(format!("the hat {name} does not allow the image {}", run.image));
         }
+        if run.files.as_ref().is_some_and(|files| files.bytes.unsigned_abs() > self.files_limit()) {
+            return Err(format!("the files are larger than the hat {name} allows"));
+        }
         let size = self.sizes.iter().find(|size| size.name == run.size);
         size.ok_or_else(|| format!("the hat {name} has no size named {}", run.size))
     }
@@ -164,6 +258,16 @@ impl RunLimits {
     /// `startSeconds`, or its default.
     pub fn start_limit(&self) -> i64 {
         self.start_seconds.unwrap_or(600)
+    }
+
+    /// `keepDays`, or its default.
+    pub fn days_kept(&self) -> u32 {
+        self.keep_days.unwrap_or(KEEP_DAYS)
+    }
+
+    /// `maxFiles` in bytes, or its default.
+    pub fn files_limit(&self) -> u64 {
+        self.max_files.as_deref().map_or(MAX_FILES, resources::bytes).unsigned_abs()
     }
 }
 
@@ -193,6 +297,11 @@ impl Size {
         bytes.and_then(|bytes| bytes.try_into().ok()).unwrap_or_default()
     }
 
+    /// `disk` in bytes.
+    pub fn disk_bytes(&self) -> Option<u64> {
+        self.disk.as_deref().map(|disk| resources::bytes(disk).unsigned_abs())
+    }
+
     /// `cpu` and `memory` as numbers.
     pub fn resources(&self) -> Resources {
         Resources::new(resources::millicores(&self.cpu), resources::bytes(&self.memory))
@@ -204,7 +313,11 @@ impl Size {
 #[x_kube(
     validation = Rule::new("has(self.command) != has(self.build)").message("a run has either a command or a build"),
     validation = Rule::new("!has(self.build) || (has(self.files) && !has(self.env) && !has(self.output) && !has(self.ports) && !has(self.terminal))")
-        .message("a build has files, and no env, output, ports or terminal")
+        .message("a build has files, and no env, output, ports or terminal"),
+    validation = Rule::new("!has(self.build) || !has(self.keep)").message("a build keeps nothing"),
+    validation = Rule::new("(has(self.keep) && self.keep) || !(has(self.batch) || has(self.secrets))").message("batch and secrets need keep"),
+    validation = Rule::new("!has(self.batch) || !(has(self.output) || has(self.ports) || has(self.terminal))")
+        .message("a submitted run has no output, ports or terminal")
 )]
 #[serde(rename_all = "camelCase")]
 pub struct Run {
@@ -250,12 +363,32 @@ pub struct Run {
     /// Whether the command has a terminal, at which the wearer types.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub terminal: bool,
+
+    /// Whether the node keeps the working folder and the log after the end, for the hat's `keepDays`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keep: bool,
+
+    /// Variables whose values are in a Secret that only the wearer can read.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16), inner(length(max = 128), regex(pattern = VARIABLE)))]
+    #[x_kube(validation = Rule::new("self.all(name, !name.startsWith('HATRACK_') && name != 'NVIDIA_VISIBLE_DEVICES')")
+        .message("the hat sets NVIDIA_VISIBLE_DEVICES and the variables that begin with HATRACK_"))]
+    pub secrets: Vec<String>,
+
+    /// Present if the run was submitted. Its files then come from a store, and the wearer may fetch all of its working folder.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub batch: Option<Batch>,
 }
 
 impl Run {
     /// Whether it is a command or a build.
     pub fn kind(&self) -> Kind {
         if self.build.is_some() { Kind::Build } else { Kind::Command }
+    }
+
+    /// The `format` that a co-signature of this run needs. Earlier programs would sign these parts without showing them.
+    pub fn signature_format(&self) -> Option<u32> {
+        (self.batch.is_some() || !self.secrets.is_empty()).then_some(2)
     }
 }
 
@@ -264,7 +397,7 @@ impl Run {
 #[serde(rename_all = "camelCase")]
 pub struct Variable {
     /// Name of the variable. `NVIDIA_VISIBLE_DEVICES` and names that begin with `HATRACK_` belong to the hat.
-    #[schemars(length(max = 128), regex(pattern = "^[A-Za-z_][A-Za-z0-9_]*$"))]
+    #[schemars(length(max = 128), regex(pattern = VARIABLE))]
     #[x_kube(validation = Rule::new("!self.startsWith('HATRACK_') && self != 'NVIDIA_VISIBLE_DEVICES'")
         .message("the hat sets NVIDIA_VISIBLE_DEVICES and the variables that begin with HATRACK_"))]
     pub name: String,
@@ -280,8 +413,8 @@ pub struct Files {
     /// SHA-256 of the archive, in hexadecimal digits.
     #[schemars(length(max = 64), regex(pattern = "^[0-9a-f]{64}$"))]
     pub sha256: String,
-    /// Size of the archive.
-    #[schemars(range(min = 1, max = MAX_FILES))]
+    /// Size of the archive. The hat limits it.
+    #[schemars(range(min = 1))]
     pub bytes: i64,
 }
 

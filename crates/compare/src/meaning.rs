@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use hatrack_api::HatSpec;
 use hatrack_api::hat::{DeviceRequest, HatThrottles, Requirements};
 use hatrack_api::quantity::to_whole;
-use hatrack_api::run::{RunLimits, Size};
+use hatrack_api::run::{Dataset, RunLimits, Size};
 use hatrack_hats::requirements::Evaluator;
 use hatrack_service::seconds;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
@@ -154,8 +154,33 @@ fn or(value: Option<impl ToString>, absent: &str) -> String {
 }
 
 /// The order counts: a short name of an image is completed by the first pattern that fits, and builds choose their size by its position.
-fn details_of_runs(run: &RunLimits) -> [(&'static str, String); 6] {
-    let RunLimits { images, sizes, volume, start_seconds: _, build: _ } = run;
+fn details_of_runs(run: &RunLimits) -> [(&'static str, String); 15] {
+    let RunLimits {
+        images,
+        sizes,
+        volume,
+        start_seconds: _,
+        build: _,
+        keep_days: _,
+        stop_seconds,
+        exec,
+        secrets,
+        image_pull_secrets,
+        wearer_secrets,
+        datasets,
+        cache,
+        max_files: _,
+    } = run;
+    let set = |names: &[String]| {
+        or(
+            (!names.is_empty()).then(|| {
+                names.iter().map(String::as_str).collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>().join(", ")
+            }),
+            NONE,
+        )
+    };
+    let dataset = |it: &Dataset| format!("{} ({}{})", it.name, it.claim, if it.writable { ", writable" } else { "" });
+
     [
         ("images", images.join(", ")),
         ("default image", or(run.default_image().map(|image| format!("`{image}`")), NONE)),
@@ -163,6 +188,15 @@ fn details_of_runs(run: &RunLimits) -> [(&'static str, String); 6] {
         ("default size", or(sizes.first().map(|size| &size.name), NONE)),
         ("volume", or(volume.as_ref().map(|volume| format!("`{volume}`")), NONE)),
         ("start within", seconds(run.start_limit())),
+        ("results kept for", format!("{} days", run.days_kept())),
+        ("time to stop", or(stop_seconds.map(|time| seconds(time.into())), NONE)),
+        ("exec", or(exec.then_some("on"), "off")),
+        ("secrets", set(secrets)),
+        ("pull secrets", set(image_pull_secrets)),
+        ("secrets of wearers", or(wearer_secrets.as_deref().map(set), "by default")),
+        ("data sets", set(&datasets.iter().map(dataset).collect::<Vec<_>>())),
+        ("cache", or(cache.map(|cache| format!("{cache:?}")), NONE)),
+        ("files of at most", hatrack_api::quantity::from_bytes(run.files_limit()).0),
     ]
 }
 

@@ -73,6 +73,7 @@ fn each_setting_counts_and_its_default_does_not() {
         ("termSeconds: 1", "termSeconds: 1, succession: {policy: Renew}", "succession Renew instead of Queue"),
         ("", &small, "runs commands instead of nothing"),
         (&small, &run("cpu: 2, memory: 1Gi", "volume: none"), "volume `none` instead of none"),
+        (&small, &run("cpu: 2, memory: 1Gi", "secrets: [b, a]"), "secrets a, b instead of none"),
     ] {
         assert_eq!(relation(first, second), format!("Different {expected}"));
     }

@@ -68,7 +68,8 @@ fn of_toolkit(device: &Device) -> anyhow::Result<Option<String>> {
     Ok(Some(format!("nvidia.com/gpu={uuid}")))
 }
 
-/// `NVIDIA_VISIBLE_DEVICES` is left out: NVIDIA's runtime would add the devices a second time.
+/// `NVIDIA_VISIBLE_DEVICES` is left out: NVIDIA's runtime would add the devices a second time. So is `CUDA_VISIBLE_DEVICES`: a container has only
+/// its own GPUs, and programs such as DeepSpeed expect numbers there.
 fn variables(hat: &HatFile) -> Vec<String> {
     let names: Vec<String> = hat.devices.iter().map(|device| device.name.clone()).collect();
     let worn = Worn {
@@ -80,6 +81,6 @@ fn variables(hat: &HatFile) -> Vec<String> {
         devices: &names,
     };
     let variables =
-        environment::of(worn, &hat.devices).into_iter().filter(|(name, _)| *name != "NVIDIA_VISIBLE_DEVICES");
+        environment::of(worn, &hat.devices).into_iter().filter(|(name, _)| !name.ends_with("_VISIBLE_DEVICES"));
     variables.map(|(name, value)| format!("{name}={value}")).collect()
 }

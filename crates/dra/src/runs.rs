@@ -198,10 +198,7 @@ mod tests {
             edits["deviceNodes"].as_array().unwrap().iter().map(|node| &node["hostPath"]).collect();
         assert_eq!(paths, ["/dev/gpu-0", "/dev/gpu-1", "/dev/nvidiactl"]);
         let variables = edits["env"].to_string();
-        assert!(
-            variables.contains("CUDA_VISIBLE_DEVICES=GPU-a,GPU-b") && !variables.contains("NVIDIA_"),
-            "{variables}"
-        );
+        assert!(variables.contains("HATRACK_DEVICES=") && !variables.contains("_VISIBLE_DEVICES"), "{variables}");
         runs.close("u").unwrap();
         assert_eq!((count(&folder, "cdi"), count(&folder, "holds")), (0, 1), "the container may still run");
     }

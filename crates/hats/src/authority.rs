@@ -83,6 +83,7 @@ pub fn is_system(namespace: &str) -> bool {
     [
         SYSTEM_NAMESPACE,
         run::NAMESPACE,
+        run::STORE_NAMESPACE,
         build::NAMESPACE,
         build::REGISTRY_NAMESPACE,
         peer::NAMESPACE,

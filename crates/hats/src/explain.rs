@@ -86,26 +86,32 @@ pub enum Lack {
     FreeMemory,
     /// Its Node of Kubernetes starts no pod.
     Pods,
+    /// Its disk for the results of runs is nearly full.
+    Disk,
     /// The claim of the hat's volume does not exist.
     Claim,
     /// The hat's volume belongs to other nodes.
     Volume,
     /// Only one node can mount the hat's volume, and another has it or is reserved for a run with it.
     FreeVolume,
+    /// A data set of the hat belongs to other nodes, or its claim does not exist.
+    Dataset,
     /// It is reserved for a request that this one would delay.
     Reservation,
 }
 
 impl Lack {
-    const ALL: [Self; 9] = [
+    const ALL: [Self; 11] = [
         Self::Cores,
         Self::Memory,
         Self::FreeCores,
         Self::FreeMemory,
         Self::Pods,
+        Self::Disk,
         Self::Claim,
         Self::Volume,
         Self::FreeVolume,
+        Self::Dataset,
         Self::Reservation,
     ];
 
@@ -127,9 +133,11 @@ impl Lack {
             Self::FreeCores => (HAS, "too few free cores"),
             Self::FreeMemory => (HAS, "too little free memory"),
             Self::Pods => (CANNOT, "start pods"),
+            Self::Disk => (HAS, "too little free disk for runs"),
             Self::Claim => (CANNOT, "mount the hat's volume, whose claim does not exist"),
             Self::Volume => (CANNOT, "mount the hat's volume"),
             Self::FreeVolume => (CANNOT, "mount the hat's volume while other runs need it"),
+            Self::Dataset => (CANNOT, "mount a data set of the hat"),
             Self::Reservation => (["is", "are"], "reserved for another request"),
         }
     }

@@ -7,7 +7,7 @@
 
 use hatrack_api::hat::SuccessionPolicy;
 use hatrack_api::hat_swap::PreviousWearer;
-use hatrack_api::{Hat, HatBinding};
+use hatrack_api::{Hat, HatBinding, batch};
 
 use crate::lifecycle::{Cause, cause, ends_a_term};
 use crate::objects::created;
@@ -38,6 +38,13 @@ pub(crate) fn may_follow(request: &Request<'_>) -> Result<(), Held> {
             Err(Held::new(Rule::Succession, message))
         }
     }
+}
+
+/// Holds a submitted run until its files have arrived, and the runs before it have ended.
+pub(crate) fn is_due(request: &Request<'_>) -> Result<(), Held> {
+    let hold = batch::hold(request.binding).filter(|_| !request.was_worn());
+
+    hold.map_or(Ok(()), |reason| Err(Held::new(Rule::Succession, reason)))
 }
 
 /// The wearer whose place a request takes: the last one whose term ended and who has no successor yet. Only hats with `maxWearers` have places.

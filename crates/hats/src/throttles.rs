@@ -5,6 +5,7 @@
 //! limit takes no hat off.
 
 use hatrack_api::HatPolicySpec;
+use hatrack_api::batch::waits_for_runs;
 use hatrack_api::hat_policy::throttle as default;
 use jiff::Timestamp;
 
@@ -21,12 +22,13 @@ use crate::{conflicts, new_hats, probation, quorum, reservations, succession, su
 /// Fails with the reason if the rule holds the request.
 type Check = fn(&Request<'_>) -> Result<(), Held>;
 
-const ADMISSION: [(Rule, Check); 12] = [
+const ADMISSION: [(Rule, Check); 13] = [
     (Rule::Identity, identity),
     (Rule::Succession, succession::may_follow),
     (Rule::SupervisorCycle, supervision::no_cycle),
     (Rule::Verdict, probation::none_applies),
     (Rule::Conflict, conflicts::none_worn),
+    (Rule::Succession, succession::is_due),
     (Rule::MaxBindings, max_bindings),
     (Rule::MaxBindings, max_devices),
     (Rule::Quorum, quorum::met),
@@ -92,7 +94,8 @@ fn identity(request: &Request<'_>) -> Result<(), Held> {
     Err(Held::new(Rule::Identity, message))
 }
 
-/// Counts the wearer's worn bindings and its older requests, so that of several new requests the first are admitted.
+/// Counts the wearer's worn bindings and its older requests, so that of several new requests the first are admitted. A request that
+/// waits for other runs does not count.
 fn max_bindings(request: &Request<'_>) -> Result<(), Held> {
     let (world, wearer) = (request.world, request.wearer());
     let explicit = request.policy.throttles.as_ref().and_then(|throttles| throttles.max_bindings_per_wearer);
@@ -103,7 +106,9 @@ fn max_bindings(request: &Request<'_>) -> Result<(), Held> {
     }
 
     let order = (created(&request.binding.metadata), request.id.clone());
-    let waits = |id: &&Id| world.bound(id).is_some_and(|it| !status_of(it).phase.is_worn() && counts(&it.spec.hat));
+    let waits = |id: &&Id| {
+        world.bound(id).is_some_and(|it| !status_of(it).phase.is_worn() && counts(&it.spec.hat) && !waits_for_runs(it))
+    };
     let older = world.live_of_wearer.of(wearer).take_while(|key| **key < order).map(|(_, id)| id);
     let enough = most.max(MAX_COUNTED);
     let waiting = older.filter(waits).take(enough).count();

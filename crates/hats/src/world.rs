@@ -200,6 +200,15 @@ impl World {
         self.volumes.get(claim).map(AsRef::as_ref).or_else(written)
     }
 
+    /// The same for those of its data sets about which something is known.
+    pub(crate) fn datasets_of<'a>(&'a self, hat: &'a Hat) -> impl Iterator<Item = &'a VolumeStatus> {
+        hat.spec.run.iter().flat_map(|run| &run.datasets).filter_map(|dataset| {
+            let written = || hat.status.as_ref()?.datasets.iter().find(|volume| volume.claim == dataset.claim);
+
+            self.volumes.get(dataset.claim.as_str()).map(AsRef::as_ref).or_else(written)
+        })
+    }
+
     /// The requirements of a hat, if it has any.
     pub(crate) fn requirements_of(&self, hat: &str) -> Option<&Arc<HatRequirements>> {
         self.requirements.get(hat)

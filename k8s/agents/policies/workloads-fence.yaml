@@ -33,7 +33,7 @@ spec:
       message: "the workload controller may write only objects with its label"
       reason: Forbidden
     - expression: >-
-        !request.namespace.startsWith('kube-') && !(request.namespace in ['society-system', 'society-runs', 'society-builds', 'society-registry', 'society-peers', 'society-enrollment'])
+        !request.namespace.startsWith('kube-') && !(request.namespace in ['society-system', 'society-runs', 'society-store', 'society-builds', 'society-registry', 'society-peers', 'society-enrollment'])
       message: "the workload controller may not write in a system namespace"
       reason: Forbidden
     - expression: >-

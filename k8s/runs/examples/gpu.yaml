@@ -2,6 +2,7 @@
 #
 #   hatrack person add NAME --wear trainer
 #   hatrack run trainer --devices gpu=1 --output results -- python train.py
+#   hatrack submit trainer --devices gpu=1 --requeue 8 -- python train.py
 apiVersion: society.zeta.io/v1alpha1
 kind: Hat
 metadata:
@@ -27,6 +28,12 @@ spec:
     sizes:
       - {name: small, cpu: 6, memory: 30Gi, disk: 50Gi}
       - {name: large, cpu: 12, memory: 60Gi, disk: 200Gi}
-    # For data sets and checkpoints, create a PersistentVolumeClaim in society-runs and name it here. Each wearer gets its own folder of it as
+    # A command gets SIGTERM two minutes before the term ends, to save a checkpoint.
+    stopSeconds: 120
+    exec: true
+    cache: Wearer
+    # For a data set that all wearers read, create a PersistentVolumeClaim in society-runs and name it here.
+    # datasets: [{name: imagenet, claim: imagenet}]
+    # For files that outlast the kept results, create another. Each wearer gets its own folder of it as
     # /data. Runs go only to the machines that can mount it, so it needs the access mode ReadWriteMany for all of them to work at once.
     # volume: training

@@ -1,4 +1,4 @@
-//! Reads the claims that hats name as their volumes. There are few, so they are polled, which needs no permission to list all volumes.
+//! Reads the claims that hats name as their volumes and data sets. There are few, so they are polled, which needs no permission to list all volumes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -56,7 +56,9 @@ impl Volumes {
     /// Reads the claims that are due, and tells the world where each can be mounted. Returns when the next is due. What cannot be read stays as
     /// it was known.
     pub async fn update(&mut self, world: &World, members: &Members) -> Option<Instant> {
-        let named: BTreeSet<&str> = world.hats().filter_map(|hat| hat.spec.run.as_ref()?.volume.as_deref()).collect();
+        let runs = || world.hats().filter_map(|hat| hat.spec.run.as_ref());
+        let datasets = runs().flat_map(|run| &run.datasets).map(|dataset| dataset.claim.as_str());
+        let named: BTreeSet<&str> = runs().filter_map(|run| run.volume.as_deref()).chain(datasets).collect();
         self.claims.retain(|name, _| named.contains(name.as_str()));
 
         for name in named {

@@ -2,8 +2,10 @@
 
 use hatrack_api::environment::{self, Worn};
 use hatrack_api::hat_binding::ServiceAccountRef;
-use hatrack_api::run::{self, CLAIMED, DRIVER, Run, RunLimits, STOP_SECONDS, Size, WORK, container};
-use hatrack_api::{HAT_LABEL, HatBinding, HatPolicy};
+use hatrack_api::run::{self, CLAIMED, DRIVER, Run, RunLimits, STOP_SECONDS, Size, WORK, annotation, container};
+use hatrack_api::{HAT_LABEL, HatBinding, HatPolicy, HatSpec};
+use hatrack_store::id::Id;
+use hatrack_store::names;
 use jiff::Timestamp;
 use k8s_openapi::api::batch::v1::Job;
 use kube::ResourceExt;
@@ -11,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::container::{literal, pull_policy, push};
+use super::kept::Kept;
 use super::runner;
 
 /// Keeps a Job while its binding exists, which would otherwise get a second.
@@ -22,9 +25,15 @@ const ORIGIN: &str = "society.zeta.io/origin";
 /// The group that may write to the volume, whichever user the image has.
 const VOLUME_GROUP: u32 = 65_532;
 
+/// Where a command finds its folder of the hat's volume.
+pub const DATA: &str = "/data";
+
+const RBAC: &str = "rbac.authorization.k8s.io";
+
 /// The binding when its run began. The Job outlasts it.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent, and stored")]
 pub struct Origin {
     pub namespace: String,
     pub name: String,
@@ -41,6 +50,14 @@ pub struct Origin {
     /// For a build, the key of its image among the peaks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peaks: Option<String>,
+    /// The id of its record, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub record: Option<Id>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub executes: bool,
+    /// Whether its files come from a store.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_submitted: bool,
 }
 
 impl Origin {
@@ -49,12 +66,32 @@ impl Origin {
     }
 }
 
+/// Where the files and the log of a run go.
+pub enum Storage {
+    /// They end with its pod. It has a record with this id, if any.
+    Pod(Option<Id>),
+    Node(Box<Kept>),
+}
+
 /// The suspended Job of an Active binding, or why it gets none.
-pub fn job(binding: &HatBinding, limits: Option<&RunLimits>, helper_image: &str) -> Result<Value, String> {
-    let (spec, status) = (&binding.spec, binding.status.clone().unwrap_or_default());
-    let (run, limits) = spec.run.as_ref().zip(limits).ok_or_else(|| format!("the hat {} grants no runs", spec.hat))?;
-    let size = limits.size_of(&spec.hat, run)?;
+pub fn job(
+    binding: &HatBinding,
+    hat: Option<&HatSpec>,
+    storage: &Storage,
+    helper_image: &str,
+) -> Result<Value, String> {
+    let spec = &binding.spec;
+    let status = binding.status.clone().unwrap_or_default();
+    let no_runs = || format!("the hat {} grants no runs", spec.hat);
+    let (run, hat) = spec.run.as_ref().zip(hat).ok_or_else(no_runs)?;
+    let limits = hat.run.as_ref().ok_or_else(no_runs)?;
+    let size = hat.size_of(&spec.hat, run)?;
     let (bound_at, expires_at) = status.bound_at.zip(status.expires_at).ok_or("the binding has no term")?;
+
+    let (record, kept) = match storage {
+        Storage::Pod(record) => (record.clone(), None),
+        Storage::Node(kept) => (Some(kept.record.id.clone()), Some(kept)),
+    };
     let origin = Origin {
         namespace: binding.namespace().unwrap_or_default(),
         name: binding.name_any(),
@@ -65,10 +102,14 @@ pub fn job(binding: &HatBinding, limits: Option<&RunLimits>, helper_image: &str)
         node: status.node_name,
         expires_at: expires_at.0,
         start_seconds: limits.start_limit(),
-        attaches: run.terminal || run.files.is_some(),
-        forwards: run.output.is_some() || !run.ports.is_empty(),
+        attaches: run.terminal || (run.files.is_some() && run.batch.is_none()),
+        forwards: limits.exec || !run.ports.is_empty() || (run.output.is_some() && kept.is_none()),
         peaks: run.build.as_ref().map(|build| build.key(&spec.hat)),
+        record,
+        executes: limits.exec,
+        is_submitted: run.batch.is_some(),
     };
+
     let end = origin.expires_at.to_string();
     let worn = Worn {
         hat: &spec.hat,
@@ -78,15 +119,26 @@ pub fn job(binding: &HatBinding, limits: Option<&RunLimits>, helper_image: &str)
         expires_at: Some(&end),
         devices: &status.devices,
     };
-    let mut pod = pod(run, size, &environment::of(worn, []), helper_image);
     let term = (expires_at.0.as_second() - bound_at.0.as_second()).max(1);
-    pod["activeDeadlineSeconds"] = json!(term);
+    let labels = json!({run::LABEL: origin.uid, HAT_LABEL: spec.hat});
+    let mut template =
+        json!({"metadata": {"labels": labels}, "spec": pod(run, size, &environment::of(worn, []), term)});
+    let mut annotations = json!({ORIGIN: json!(origin).to_string()});
+
+    add_secrets(&mut template["spec"], run, limits, &origin.wearer);
+    add_volumes(&mut template["spec"], limits, &origin.wearer);
+    if let Some(kept) = kept {
+        kept.adapt(&mut template, run, limits, &origin, helper_image);
+        annotations[annotation::KEPT] = json!(kept.record.id);
+    } else {
+        add_own_work(&mut template["spec"], run, helper_image);
+    }
+
+    let pod = &mut template["spec"];
     if let Some(build) = &run.build {
-        runner::adapt(&mut pod, &spec.hat, build, term);
+        runner::adapt(pod, &spec.hat, build, term);
     }
-    if let Some(volume) = &limits.volume {
-        add_volume(&mut pod, volume, &origin.wearer);
-    }
+
     let name = run::name_of(&origin.uid);
     if let Some(node) = &origin.node {
         // kube-scheduler takes the allocation from a claim that is all that keeps a pod from another node.
@@ -94,34 +146,39 @@ pub fn job(binding: &HatBinding, limits: Option<&RunLimits>, helper_image: &str)
         pod["resourceClaims"] = json!([{"name": CLAIMED, "resourceClaimName": name}]);
         pod["containers"][0]["resources"]["claims"] = json!([{"name": CLAIMED}]);
     }
-    let labels = json!({run::LABEL: origin.uid, HAT_LABEL: spec.hat});
-    Ok(json!({
-        "metadata": {"name": name, "labels": labels, "annotations": {ORIGIN: json!(origin).to_string()}, "finalizers": [FINALIZER]},
-        "spec": {
-            "suspend": true,
-            "backoffLimit": 0,
-            "podReplacementPolicy": "Failed",
-            "template": {"metadata": {"labels": labels}, "spec": pod},
-        },
-    }))
+
+    let mut job = json!({
+        "metadata": {"name": name, "labels": labels, "annotations": annotations, "finalizers": [FINALIZER]},
+        "spec": {"suspend": true, "backoffLimit": 0, "podReplacementPolicy": "Failed", "template": template},
+    });
+    if kept.is_some() {
+        // With this rule the Job has the exit code, also if the pod is deleted before the controller has seen it.
+        let codes = json!({"containerName": container::COMMAND, "operator": "NotIn", "values": [0]});
+        job["spec"]["podFailurePolicy"] = json!({"rules": [{"action": "FailJob", "onExitCodes": codes}]});
+    }
+    Ok(job)
 }
 
-/// The command is the first container.
-fn pod(run: &Run, size: &Size, of_hat: &[(&str, String)], helper_image: &str) -> Value {
+/// A pod with only the command, which stays its first container.
+fn pod(run: &Run, size: &Size, of_hat: &[(&str, String)], term: i64) -> Value {
     let mut amounts = json!({"cpu": size.cpu, "memory": size.memory});
     if let Some(disk) = &size.disk {
         amounts["ephemeral-storage"] = json!(disk);
     }
-    let resources = json!({"requests": amounts, "limits": amounts});
-    // Without a terminal, Python would show its output only at the end. Images for CUDA ask NVIDIA's runtime for all GPUs.
-    let is_set = run.env.iter().any(|variable| variable.name == "PYTHONUNBUFFERED");
-    let variables = (!is_set).then_some(("PYTHONUNBUFFERED", "1")).into_iter();
-    let variables = variables
+
+    // Without a terminal, Python would show its output only at the end. Numeric libraries would start a thread for each core of the node.
+    let threads = (size.resources().millicores / 1000).max(1).to_string();
+    let defaults = [("PYTHONUNBUFFERED", "1"), ("OMP_NUM_THREADS", &threads)].into_iter();
+    let is_set = |name: &str| run.env.iter().any(|it| it.name == name) || run.secrets.iter().any(|it| it == name);
+
+    // Images for CUDA ask NVIDIA's runtime for all GPUs.
+    let variables = defaults
+        .filter(|(name, _)| !is_set(name))
         .chain(run.env.iter().map(|variable| (&*variable.name, &*variable.value)))
         .chain(of_hat.iter().map(|(name, value)| (*name, &**value)))
         .chain([("NVIDIA_VISIBLE_DEVICES", "void")]);
-    let work = json!({"name": "work", "mountPath": WORK});
-    let mut command = json!({
+
+    let command = json!({
         "name": container::COMMAND,
         "image": run.image,
         "imagePullPolicy": pull_policy(&run.image),
@@ -129,59 +186,110 @@ fn pod(run: &Run, size: &Size, of_hat: &[(&str, String)], helper_image: &str) ->
         "env": variables.map(|(name, value)| json!({"name": name, "value": literal(value)})).collect::<Value>(),
         "stdin": run.terminal,
         "tty": run.terminal,
-        "resources": resources,
+        "resources": {"requests": amounts, "limits": amounts},
         "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["MKNOD", "NET_RAW"]}},
         "volumeMounts": [{"name": "shm", "mountPath": "/dev/shm"}],
     });
-    if run.files.is_some() || run.output.is_some() {
-        command["workingDir"] = json!(WORK);
-        push(&mut command["volumeMounts"], work.clone());
-    }
-    // As root, because the command's files can have any owner and mode.
-    let helper = |name: &str, arguments: Value, resources: &Value| {
-        let capabilities = json!({"drop": ["ALL"], "add": ["DAC_OVERRIDE"]});
-        json!({
-            "name": name, "image": helper_image, "imagePullPolicy": pull_policy(helper_image),
-            "args": arguments, "resources": resources,
-            "workingDir": WORK, "volumeMounts": [work], "terminationMessagePolicy": "FallbackToLogsOnError",
-            "securityContext": {"runAsUser": 0, "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "capabilities": capabilities},
-        })
+    json!({
+        "restartPolicy": "Never",
+        "activeDeadlineSeconds": term,
+        "terminationGracePeriodSeconds": STOP_SECONDS,
+        "automountServiceAccountToken": false,
+        "enableServiceLinks": false,
+        "securityContext": {"seccompProfile": {"type": "RuntimeDefault"}},
+        "initContainers": [],
+        "containers": [command],
+        "volumes": [{"name": "shm", "emptyDir": {"medium": "Memory"}}],
+    })
+}
+
+/// A container beside the command. It runs as root, because the command's files can have any owner and mode.
+pub fn helper(name: &str, image: &str, arguments: &Value, resources: &Value) -> Value {
+    let capabilities = json!({"drop": ["ALL"], "add": ["DAC_OVERRIDE"]});
+
+    json!({
+        "name": name, "image": image, "imagePullPolicy": pull_policy(image), "args": arguments, "resources": resources,
+        "workingDir": WORK, "terminationMessagePolicy": "FallbackToLogsOnError",
+        "securityContext": {"runAsUser": 0, "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "capabilities": capabilities},
+    })
+}
+
+/// Gives a pod a working folder that ends with it, and the containers that fill and serve that.
+fn add_own_work(pod: &mut Value, run: &Run, helper_image: &str) {
+    let work = json!({"name": "work", "mountPath": WORK});
+    let helper = |name: &str, arguments: &Value, resources: &Value| {
+        let mut container = helper(name, helper_image, arguments, resources);
+        container["volumeMounts"] = json!([work]);
+        container
     };
-    let receiver = run.files.iter().map(|files| {
+
+    // The first process of a namespace ignores SIGTERM unless it has a handler. This way, that is the sandbox's.
+    pod["shareProcessNamespace"] = json!(true);
+    push(&mut pod["volumes"], json!({"name": "work", "emptyDir": {}}));
+    if run.files.is_some() || run.output.is_some() {
+        pod["containers"][0]["workingDir"] = json!(WORK);
+        push(&mut pod["containers"][0]["volumeMounts"], work.clone());
+    }
+
+    if let Some(files) = &run.files {
         let mut arguments = json!(["run-files", "receive", files.sha256, files.bytes.to_string()]);
         if run.build.is_some() {
             push(&mut arguments, json!("--keep-modes"));
         }
-        let mut receiver = helper(container::FILES, arguments, &resources);
-        (receiver["stdin"], receiver["stdinOnce"]) = (json!(true), json!(true));
-        receiver
-    });
-    let small = json!({"requests": {"cpu": "10m", "memory": "16Mi"}, "limits": {"memory": "128Mi"}});
-    let server = run
-        .output
-        .iter()
-        .map(|output| helper(container::RESULTS, json!(["run-files", "serve", "--", literal(output)]), &small));
-    json!({
-        "restartPolicy": "Never",
-        "terminationGracePeriodSeconds": STOP_SECONDS,
-        "automountServiceAccountToken": false,
-        "enableServiceLinks": false,
-        // The first process of a namespace ignores SIGTERM unless it has a handler. This way, that is the sandbox's.
-        "shareProcessNamespace": true,
-        "securityContext": {"seccompProfile": {"type": "RuntimeDefault"}},
-        "initContainers": receiver.collect::<Value>(),
-        "containers": std::iter::once(command).chain(server).collect::<Value>(),
-        "volumes": [{"name": "work", "emptyDir": {}}, {"name": "shm", "emptyDir": {"medium": "Memory"}}],
-    })
+
+        let mut receiver = helper(container::FILES, &arguments, &pod["containers"][0]["resources"]);
+        receiver["stdin"] = json!(true);
+        receiver["stdinOnce"] = json!(true);
+        push(&mut pod["initContainers"], receiver);
+    }
+
+    if let Some(output) = &run.output {
+        let small = json!({"requests": {"cpu": "10m", "memory": "16Mi"}, "limits": {"memory": "128Mi"}});
+        let arguments = json!(["run-files", "serve", "--", literal(output)]);
+        push(&mut pod["containers"], helper(container::RESULTS, &arguments, &small));
+    }
 }
 
-/// No SPIFFE id has a `+`, so each wearer has another folder, and none lies within another's.
-fn add_volume(pod: &mut Value, claim: &str, wearer: &str) {
-    let folder = wearer.trim_start_matches("spiffe://").replace('/', "+");
-    push(&mut pod["volumes"], json!({"name": "data", "persistentVolumeClaim": {"claimName": claim}}));
-    push(&mut pod["containers"][0]["volumeMounts"], json!({"name": "data", "mountPath": "/data", "subPath": folder}));
-    pod["securityContext"]["fsGroup"] = json!(VOLUME_GROUP);
-    pod["securityContext"]["fsGroupChangePolicy"] = json!("OnRootMismatch");
+/// The kubelet reads the values. The pod has only their names.
+fn add_secrets(pod: &mut Value, run: &Run, limits: &RunLimits, wearer: &str) {
+    let own = names::secrets_of(&Id::of(wearer));
+    for name in &run.secrets {
+        let value = json!({"secretKeyRef": {"name": own, "key": name}});
+        push(&mut pod["containers"][0]["env"], json!({"name": name, "valueFrom": value}));
+    }
+
+    pod["containers"][0]["envFrom"] = limits.secrets.iter().map(|name| json!({"secretRef": {"name": name}})).collect();
+    pod["imagePullSecrets"] = limits.image_pull_secrets.iter().map(|name| json!({"name": name})).collect();
+}
+
+fn add_volumes(pod: &mut Value, limits: &RunLimits, wearer: &str) {
+    // A pod that has a claim twice never starts.
+    let mut claims: Vec<&String> = limits.volume.iter().chain(limits.datasets.iter().map(|it| &it.claim)).collect();
+    claims.sort();
+    claims.dedup();
+
+    let name_of = |claim: &String| format!("claim-{}", claims.partition_point(|other| *other < claim));
+    for claim in &claims {
+        let is_written = limits.volume.as_ref() == Some(claim)
+            || limits.datasets.iter().any(|it| it.claim == **claim && it.writable);
+        let source = json!({"claimName": claim, "readOnly": !is_written});
+        push(&mut pod["volumes"], json!({"name": name_of(claim), "persistentVolumeClaim": source}));
+    }
+
+    for dataset in &limits.datasets {
+        let at = format!("/datasets/{}", dataset.name);
+        let mount = json!({"name": name_of(&dataset.claim), "mountPath": at, "readOnly": !dataset.writable});
+        push(&mut pod["containers"][0]["volumeMounts"], mount);
+    }
+
+    // No SPIFFE id has a `+`, so each wearer has another folder, and none lies within another's.
+    if let Some(claim) = &limits.volume {
+        let folder = wearer.trim_start_matches("spiffe://").replace('/', "+");
+        let mount = json!({"name": name_of(claim), "mountPath": DATA, "subPath": folder});
+        push(&mut pod["containers"][0]["volumeMounts"], mount);
+        pod["securityContext"]["fsGroup"] = json!(VOLUME_GROUP);
+        pod["securityContext"]["fsGroupChangePolicy"] = json!("OnRootMismatch");
+    }
 }
 
 /// The metadata of an object that goes with its Job.
@@ -206,7 +314,7 @@ fn selector(node: &str) -> Value {
     json!({"nodeSelectorTerms": [{"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}]})
 }
 
-/// What the wearer may do. It never has exec, which would run a command that nobody has signed.
+/// What the wearer may do.
 pub fn role(job: &Job, origin: &Origin, pod: Option<&str>) -> Value {
     let mut rules = vec![
         json!({"apiGroups": ["batch"], "resources": ["jobs"], "resourceNames": [job.name_any()], "verbs": ["get"]}),
@@ -215,22 +323,31 @@ pub fn role(job: &Job, origin: &Origin, pod: Option<&str>) -> Value {
         let rule = |resource: &str, verbs: &[&str]| json!({"apiGroups": [""], "resources": [resource], "resourceNames": [pod], "verbs": verbs});
         rules.extend([rule("pods", &["get"]), rule("pods/log", &["get"])]);
         rules.extend(origin.attaches.then(|| rule("pods/attach", &["get", "create"])));
+        rules.extend(origin.executes.then(|| rule("pods/exec", &["get", "create"])));
         rules.extend(origin.forwards.then(|| rule("pods/portforward", &["get", "create"])));
     }
     json!({"metadata": owned_by(job), "rules": rules})
 }
 
-/// Binds the role to the wearer's service account, or else to the users with its SPIFFE id.
 pub fn role_binding(job: &Job, origin: &Origin, policy: Option<&HatPolicy>) -> Value {
-    const RBAC: &str = "rbac.authorization.k8s.io";
-    let subjects: Vec<Value> = if let Some(account) = &origin.account {
-        vec![json!({"kind": "ServiceAccount", "namespace": account.namespace, "name": account.name})]
-    } else {
-        let people = policy.into_iter().flat_map(|policy| &policy.spec.identities);
-        let own = people.filter(|person| person.spiffe_id == origin.wearer);
-        own.map(|person| json!({"apiGroup": RBAC, "kind": "User", "name": person.user})).collect()
-    };
-    json!({"metadata": owned_by(job), "roleRef": {"apiGroup": RBAC, "kind": "Role", "name": job.name_any()}, "subjects": subjects})
+    let subjects = subjects(&origin.wearer, origin.account.as_ref(), policy);
+
+    json!({"metadata": owned_by(job), "roleRef": role_reference(&job.name_any()), "subjects": subjects})
+}
+
+pub fn role_reference(name: &str) -> Value {
+    json!({"apiGroup": RBAC, "kind": "Role", "name": name})
+}
+
+/// The wearer's service account, or else the users with its SPIFFE id.
+pub fn subjects(wearer: &str, account: Option<&ServiceAccountRef>, policy: Option<&HatPolicy>) -> Vec<Value> {
+    if let Some(account) = account {
+        return vec![json!({"kind": "ServiceAccount", "namespace": account.namespace, "name": account.name})];
+    }
+
+    let people = policy.into_iter().flat_map(|policy| &policy.spec.identities);
+    let own = people.filter(|person| person.spiffe_id == wearer);
+    own.map(|person| json!({"apiGroup": RBAC, "kind": "User", "name": person.user})).collect()
 }
 
 #[cfg(test)]
@@ -258,7 +375,7 @@ mod tests {
                 let origin = Origin::of(&stored).unwrap();
                 is_whole(&stored.annotations()[ORIGIN].parse().unwrap(), &json!(origin));
 
-                let today = job(&binding, hat.spec.run.as_ref(), "helper").unwrap();
+                let today = job(&binding, Some(&hat.spec), &Storage::Pod(None), "helper").unwrap();
                 let today: Job = serde_json::from_value(today).unwrap();
                 assert_eq!((today.name_any(), today.finalizers()), (stored.name_any(), stored.finalizers()));
                 assert_eq!(stored.labels()[run::LABEL], origin.uid);

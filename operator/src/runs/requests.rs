@@ -29,21 +29,30 @@ pub trait Namespaced: Object<Scope = NamespaceResourceScope> {}
 
 impl<K: Object<Scope = NamespaceResourceScope>> Namespaced for K {}
 
+#[derive(Clone)]
 pub struct Requests {
     pub client: Client,
     pub timeout: Duration,
     pub kind: Kind,
+    namespace: String,
 }
 
 impl Requests {
     /// Without a kubeconfig, it uses the account of its pod.
     pub fn new(kubeconfig: Option<PathBuf>, kind: Kind) -> Self {
         let api = config::Api { kubeconfig, ..config::Api::default() };
-        Self { client: client(&api, Metrics::new().requests.clone()), timeout: api.request_timeout.get(), kind }
+        let client = client(&api, Metrics::new().requests.clone());
+
+        Self { client, timeout: api.request_timeout.get(), kind, namespace: kind.namespace().to_owned() }
+    }
+
+    /// The same for another namespace than that of the runs.
+    pub fn within(&self, namespace: &str) -> Self {
+        Self { namespace: namespace.to_owned(), ..self.clone() }
     }
 
     fn api<K: Namespaced>(&self) -> Api<K> {
-        Api::namespaced(self.client.clone(), self.kind.namespace())
+        Api::namespaced(self.client.clone(), &self.namespace)
     }
 
     /// An object of a cluster-scoped kind.
@@ -72,13 +81,12 @@ impl Requests {
         Ok(found.map(Decoded::whole).transpose().map_err(ApiError::Unreadable)?.filter(state::is_worn))
     }
 
-    /// An object in the namespace of these runs.
     pub async fn get<K: Namespaced>(&self, name: &str) -> Result<Option<K>, ApiError> {
-        self.get_in(self.kind.namespace(), name).await?.map(Decoded::or_rest).transpose().map_err(ApiError::Unreadable)
+        self.get_in(&self.namespace, name).await?.map(Decoded::or_rest).transpose().map_err(ApiError::Unreadable)
     }
 
     pub async fn list<K: Namespaced>(&self, params: &ListParams) -> Result<Vec<K>, ApiError> {
-        let api = Api::<Decoded<K>>::namespaced(self.client.clone(), self.kind.namespace());
+        let api = Api::<Decoded<K>>::namespaced(self.client.clone(), &self.namespace);
         let found = with_timeout(self.timeout, api.list(params)).await?;
         found.into_iter().map(|object| object.or_rest().map_err(ApiError::Unreadable)).collect()
     }

@@ -2,23 +2,46 @@
 
 use hatrack_api::hat_binding::Phase;
 use hatrack_api::health::{self, Reason};
-use hatrack_api::run::{COMMAND_ENDED, OUT_OF_MEMORY, RAN_OUT_OF_MEMORY, container};
+use hatrack_api::run::{COMMAND_ENDED, OUT_OF_MEMORY, RAN_OUT_OF_MEMORY, annotation, container};
 use hatrack_api::{HatBinding, HatSwapSpec, build};
+use hatrack_entrypoint::{Ending, Report};
 use hatrack_hats::lifecycle::Cause;
+use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::batch::v1::Job;
-use k8s_openapi::api::core::v1::{ContainerState, ContainerStateTerminated, Pod};
+use k8s_openapi::api::core::v1::{ContainerState, ContainerStateTerminated, ContainerStatus, Pod};
+use kube::ResourceExt;
 
+/// The beginnings of causes.
 pub const TERM_ENDED: &str = "the term of the hat has ended";
 pub const TAKEN_OFF: &str = "the hat was taken off";
+pub const REVOKED: &str = "the hat was revoked";
+pub const PROBATION: &str = "the wearer was put on probation";
+pub const LOST: &str = "the hat was lost";
+pub const JOB_DELETED: &str = "its Job was deleted";
+pub const POD_DELETED: &str = "its pod was deleted";
+pub const EVICTED: &str = "its pod was evicted";
+pub const POD_ENDED: &str = "Kubernetes has ended its pod";
+pub const RESTARTED: &str = "its machine has restarted";
+pub const SIGNALLED_BY_MACHINE: &str = "the command was ended by signal 15, which its machine has sent";
+
+/// The clocks of two machines may differ by so much.
+const SKEW: SignedDuration = SignedDuration::from_secs(5);
 
 /// A shell adds this to the number of a signal.
 const SIGNALLED: i32 = 128;
 const KILLED: i32 = SIGNALLED + 9;
 const MAX_SIGNAL: i32 = 64;
 
+fn statuses(pod: &Pod) -> impl Iterator<Item = &ContainerStatus> {
+    pod.status
+        .iter()
+        .flat_map(|status| [&status.init_container_statuses, &status.container_statuses])
+        .flatten()
+        .flatten()
+}
+
 fn states(pod: &Pod) -> impl Iterator<Item = (&str, &ContainerState)> {
-    let lists = pod.status.iter().flat_map(|status| [&status.init_container_statuses, &status.container_statuses]);
-    lists.flatten().flatten().filter_map(|status| Some((status.name.as_str(), status.state.as_ref()?)))
+    statuses(pod).filter_map(|status| Some((status.name.as_str(), status.state.as_ref()?)))
 }
 
 fn state<'a>(pod: &'a Pod, name: &str) -> Option<&'a ContainerState> {
@@ -33,6 +56,77 @@ pub fn is_worn(binding: &HatBinding) -> bool {
 
 pub fn end_of_command(pod: &Pod) -> Option<&ContainerStateTerminated> {
     state(pod, container::COMMAND)?.terminated.as_ref()
+}
+
+/// What `hatrack-entrypoint` has said about the end of the command.
+pub fn report(pod: &Pod) -> Option<Report> {
+    Report::parse(end_of_command(pod)?.message.as_deref()?)
+}
+
+/// Whether a container has started. When a pod ends, the kubelet also gives an exit code to those that it has never created.
+pub fn was_created(pod: &Pod, name: &str) -> bool {
+    let has_started = state(pod, name).is_some_and(|state| state.running.is_some() || state.terminated.is_some());
+
+    has_started && statuses(pod).any(|status| status.name == name && status.container_id.is_some())
+}
+
+pub fn started_at(pod: &Pod) -> Option<Timestamp> {
+    let state = state(pod, container::COMMAND)?;
+    let time = state.running.as_ref().and_then(|running| running.started_at.as_ref());
+
+    time.or_else(|| state.terminated.as_ref()?.started_at.as_ref())
+        .map(|time| time.0)
+        .filter(|time| time.as_second() > 0)
+}
+
+/// Whether the command is running, or the container that prepares its files.
+pub fn is_working(pod: &Pod) -> bool {
+    let is_running = |name| state(pod, name).is_some_and(|state| state.running.is_some());
+
+    is_running(container::COMMAND) || is_running(container::FILES)
+}
+
+/// When the files of the run were complete.
+pub fn prepared_at(pod: &Pod) -> Option<Timestamp> {
+    Some(state(pod, container::FILES)?.terminated.as_ref()?.finished_at.as_ref()?.0)
+}
+
+pub fn has_had_pod(job: &Job) -> bool {
+    let has_ended = job.status.as_ref().is_some_and(|status| status.failed.or(status.succeeded).unwrap_or(0) > 0);
+
+    has_ended || job.annotations().contains_key(annotation::POD)
+}
+
+/// The exit code of a kept run's command as its Job remembers it, if the command has ended by itself.
+pub fn code_in_job(job: &Job) -> Option<i32> {
+    let status = job.status.as_ref().filter(|_| job.annotations().contains_key(annotation::KEPT))?;
+    if status.succeeded.unwrap_or(0) > 0 {
+        return Some(0);
+    }
+
+    let message = status
+        .conditions
+        .iter()
+        .flatten()
+        .find_map(|condition| condition.message.as_deref()?.split_once("with exit code "));
+    message?.1.split(' ').next()?.parse().ok().filter(|code| *code < SIGNALLED)
+}
+
+/// The cause of a command that was over before its hat was. It stands, however late the controller looks and whatever has happened since.
+pub fn own_end(job: &Job, pod: Option<&Pod>, expires_at: Timestamp, binding: Option<&HatBinding>) -> Option<String> {
+    let Some(pod) = pod else { return code_in_job(job).map(|_| COMMAND_ENDED.to_owned()) };
+    let end = end_of_command(pod)?;
+
+    // Without a report, only the term has a time that tells.
+    let is_own = report(pod).map_or_else(
+        || {
+            let is_early = end.finished_at.as_ref().is_some_and(|time| expires_at.duration_since(time.0) > SKEW);
+            let has_expired = binding.and_then(|it| it.status.as_ref()).is_some_and(|it| it.phase == Phase::Expired);
+            lacked_memory(pod) || (has_expired && is_early && end.exit_code < SIGNALLED)
+        },
+        |report| report.ending != Ending::Signalled,
+    );
+    is_own.then(|| of_command(pod, end, binding))
 }
 
 fn is_runner(pod: &Pod) -> bool {
@@ -70,9 +164,9 @@ pub fn recorded(record: &HatSwapSpec) -> String {
     match record.reason.as_deref().and_then(Cause::named) {
         Some(Cause::TermEnded) => TERM_ENDED.to_owned(),
         Some(Cause::Released) => format!("{TAKEN_OFF}{}", message.trim_start_matches("the binding was deleted")),
-        Some(Cause::Revoked) => format!("the hat was revoked ({message})"),
-        Some(Cause::Probation) => format!("the wearer was put on probation ({message})"),
-        _ => format!("the hat was lost: {message}"),
+        Some(Cause::Revoked) => format!("{REVOKED} ({message})"),
+        Some(Cause::Probation) => format!("{PROBATION} ({message})"),
+        _ => format!("{LOST}: {message}"),
     }
 }
 
@@ -80,21 +174,21 @@ pub fn recorded(record: &HatSwapSpec) -> String {
 pub fn ended(job: &Job, pod: Option<&Pod>, had_pod: bool, binding: Option<&HatBinding>) -> Option<String> {
     let Some(pod) = pod else {
         let has_failed = job.status.as_ref().is_some_and(|status| status.failed.unwrap_or(0) > 0);
-        return (had_pod || has_failed).then(|| "its pod was deleted".to_owned());
+        return (had_pod || has_failed).then(|| POD_DELETED.to_owned());
     };
     let status = pod.status.clone().unwrap_or_default();
     let mut conditions = status.conditions.iter().flatten();
     if let Some(found) = conditions.find(|found| found.type_ == "DisruptionTarget" && found.status == "True") {
         return Some(match found.reason.as_deref() {
-            Some("EvictionByEvictionAPI") => "its pod was evicted, as when its machine is drained".to_owned(),
-            _ => format!("Kubernetes has ended its pod: {}", found.message.as_deref().unwrap_or_default()),
+            Some("EvictionByEvictionAPI") => format!("{EVICTED}, as when its machine is drained"),
+            _ => format!("{POD_ENDED}: {}", found.message.as_deref().unwrap_or_default()),
         });
     }
     match status.reason.as_deref() {
-        _ if pod.metadata.deletion_timestamp.is_some() => return Some("its pod was deleted".to_owned()),
+        _ if pod.metadata.deletion_timestamp.is_some() => return Some(POD_DELETED.to_owned()),
         Some("DeadlineExceeded") => return Some(TERM_ENDED.to_owned()),
         Some(reason) if is_over(pod) => {
-            return Some(format!("Kubernetes has ended its pod: {}", status.message.as_deref().unwrap_or(reason)));
+            return Some(format!("{POD_ENDED}: {}", status.message.as_deref().unwrap_or(reason)));
         }
         _ => {}
     }
@@ -109,13 +203,15 @@ pub fn ended(job: &Job, pod: Option<&Pod>, had_pod: bool, binding: Option<&HatBi
 }
 
 fn of_command(pod: &Pod, end: &ContainerStateTerminated, binding: Option<&HatBinding>) -> String {
+    let stopped = report(pod).as_ref().and_then(of_report);
     let cause = match end.reason.as_deref() {
+        _ if stopped.is_some() => stopped.unwrap_or_default(),
         _ if lacked_memory(pod) => format!("{RAN_OUT_OF_MEMORY}; `--size` chooses a larger size"),
         Some("StartError" | "ContainerCannotRun") => {
             let message = end.message.as_deref().unwrap_or_default();
             format!("the command could not start: {}", message.split_once("exec: ").map_or(message, |(_, rest)| rest))
         }
-        Some("Unknown" | "ContainerStatusUnknown") => "its machine has restarted, or has lost the container".to_owned(),
+        Some("Unknown" | "ContainerStatusUnknown") => format!("{RESTARTED}, or has lost the container"),
         _ if (SIGNALLED + 1..=SIGNALLED + MAX_SIGNAL).contains(&end.exit_code) => {
             format!("the command was ended by signal {}", end.exit_code - SIGNALLED)
         }
@@ -127,6 +223,22 @@ fn of_command(pod: &Pod, end: &ContainerStateTerminated, binding: Option<&HatBin
     let trouble =
         conditions.find(|found| found.type_ == health::CONDITION && found.reason != Reason::Starting.as_str());
     trouble.map_or_else(|| cause.clone(), |trouble| format!("{cause}; {}", trouble.message))
+}
+
+/// `None` if the command has ended by itself.
+fn of_report(report: &Report) -> Option<String> {
+    const REMOVE: &str = "`hatrack runs remove` frees the room of ended runs";
+
+    Some(match report.ending {
+        Ending::Exited => return None,
+        Ending::NotStarted => format!("the command could not start: {}", report.detail),
+        Ending::Term => TERM_ENDED.to_owned(),
+        Ending::Released => TAKEN_OFF.to_owned(),
+        Ending::Signalled => SIGNALLED_BY_MACHINE.to_owned(),
+        Ending::TooLarge => "its files have outgrown the disk of its size; `--size` chooses a larger size".to_owned(),
+        Ending::DiskFull => format!("the disk of its machine is full; {REMOVE}"),
+        Ending::ShareUsed => format!("its wearer has used up its share of the machine's disk; {REMOVE}"),
+    })
 }
 
 /// Why the command has not started, as far as the pod says.

@@ -1,7 +1,7 @@
 //! Takes a Job from its creation to its deletion.
 //!
 //! ```text
-//!   claim ─> resume ─> role for the pod ─> … ─> cause ─> stop the pod ─> delete the binding ─> drop the finalizer ─> a while ─> delete
+//!   claim ─> resume ─> role for the pod ─> … ─> cause ─> stop the pod ─> record ─> delete the binding ─> drop the finalizer ─> a while ─> delete
 //! ```
 
 use std::time::Duration;
@@ -11,6 +11,8 @@ use hatrack_api::run::{self, Kind, annotation};
 use hatrack_api::{HatBinding, HatPolicy, HatSwap, SYSTEM_NAMESPACE, hat_policy};
 use hatrack_client::Decoded;
 use hatrack_hats::action::record_name;
+use hatrack_store::preparation::{STORES_ANNOTATION, addresses};
+use hatrack_store::record::Record;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{Event, Pod};
@@ -21,8 +23,9 @@ use kube::api::ListParams;
 use serde_json::{Value, json};
 
 use super::objects::{self, FINALIZER, Origin};
+use super::records::{self, Stored};
 use super::requests::Requests;
-use super::{peaks, state};
+use super::{outcome, peaks, state};
 use crate::api_error::ApiError;
 
 /// Annotation of a Job with the time at which its cause was written.
@@ -30,6 +33,9 @@ const ENDED_AT: &str = "society.zeta.io/ended-at";
 
 /// How long the hat stays on after the command, if the wearer does not take it off when it has fetched the results.
 const FETCH: SignedDuration = SignedDuration::from_hours(1);
+
+/// How long a node may take to report the end of a container, beyond the time that it gets to stop. A node that is cut off never does.
+const REPORT: SignedDuration = SignedDuration::from_secs(40);
 
 /// Time between two looks at a run that has not started. Events are not watched.
 const WHILE_STARTING: Duration = Duration::from_secs(2);
@@ -78,10 +84,15 @@ impl Run<'_> {
     async fn tend(mut self) -> Result<Duration, ApiError> {
         let lost = self.loss_of_hat().await?;
         if self.note(annotation::CAUSE).is_none() {
-            let Some(cause) = lost.clone().or_else(|| self.own_end()) else { return Box::pin(self.go_on()).await };
+            let own = state::own_end(&self.job, self.pod.as_ref(), self.origin.expires_at, self.binding.as_ref());
+            let has_ended_by_itself = own.is_some();
+            let Some(cause) = own.or_else(|| lost.clone()).or_else(|| self.other_end()) else {
+                return Box::pin(self.go_on()).await;
+            };
+
             self.record_peak().await?;
             // A short command can end before its pod was seen. To the wearer, a cause without a pod means that it has never started.
-            if lost.is_none() {
+            if lost.is_none() || has_ended_by_itself || self.pod.as_ref().is_some_and(state::has_started) {
                 self.give_access_at_end().await?;
             }
             let ended = json!({annotation::CAUSE: short(&cause), ENDED_AT: self.now});
@@ -96,13 +107,23 @@ impl Run<'_> {
             self.stop().await?;
         }
         self.give_access_at_end().await?;
+
+        // A command that is being drained keeps its hat while it saves its work.
+        let stopped_by = after(self.stop_time());
+        if self.origin.record.is_some() && self.now < stopped_by && self.pod.as_ref().is_some_and(state::is_working) {
+            if lost.is_some() {
+                self.delete_binding().await?;
+            }
+            return Ok(self.until(if lost.is_some() { stopped_by } else { stopped_by.min(self.origin.expires_at) }));
+        }
+
+        let cause = self.note(annotation::CAUSE).unwrap_or_default();
+        self.change_record(|record| outcome::complete(record, &self.job, self.pod.as_ref(), cause, ended_at)).await?;
         if is_fetched {
             return Ok(self.until(after(FETCH).min(self.origin.expires_at)));
         }
-        if let Some(binding) = &self.binding {
-            if binding.metadata.deletion_timestamp.is_none() && binding.spec.run.is_some() {
-                self.requests.delete(binding).await?;
-            }
+        if self.binding.is_some() {
+            self.delete_binding().await?;
         } else if self.job.finalizers().iter().any(|name| name == FINALIZER) {
             let others: Vec<&String> = self.job.finalizers().iter().filter(|name| *name != FINALIZER).collect();
             self.requests.patch(&self.job, json!({"metadata": {"finalizers": others}})).await?;
@@ -114,6 +135,39 @@ impl Run<'_> {
             self.requests.delete(&self.job).await?;
         }
         Ok(if after(kept) <= self.now { RESYNC } else { self.until(after(kept)) })
+    }
+
+    async fn delete_binding(&self) -> Result<(), ApiError> {
+        match &self.binding {
+            Some(binding) if binding.metadata.deletion_timestamp.is_none() && binding.spec.run.is_some() => {
+                self.requests.delete(binding).await
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// The longest time from the cause to the report that the command is dead.
+    fn stop_time(&self) -> SignedDuration {
+        let grace = self.pod.as_ref().and_then(|pod| pod.spec.as_ref()?.termination_grace_period_seconds);
+
+        SignedDuration::from_secs(grace.unwrap_or(0)) + REPORT
+    }
+
+    /// Changes the record of the run, if this Job is its present attempt.
+    async fn change_record(&self, change: impl FnOnce(&mut Record)) -> Result<(), ApiError> {
+        let is_open = self.job.finalizers().iter().any(|name| name == FINALIZER);
+        let Some(run) = self.origin.record.as_ref().filter(|_| is_open) else { return Ok(()) };
+
+        let changed = async {
+            let stored = Stored::read(self.requests, run).await?.filter(|it| it.record.is_at(&self.origin.uid));
+            if let Some(mut stored) = stored { stored.change(self.requests, change).await } else { Ok(()) }
+        };
+        match changed.await {
+            // It must not keep the hat on.
+            Err(error) if error.is_permanent() => tracing::warn!(%run, %error, "failed to write the record of a run"),
+            changed => changed?,
+        }
+        Ok(())
     }
 
     async fn record_peak(&self) -> Result<(), ApiError> {
@@ -157,17 +211,22 @@ impl Run<'_> {
         let cause = if self.origin.expires_at <= self.now {
             Some(state::TERM_ENDED)
         } else if self.job.metadata.deletion_timestamp.is_some() {
-            Some("its Job was deleted")
+            Some(state::JOB_DELETED)
         } else {
             (!is_worn).then_some(state::TAKEN_OFF)
         };
         Ok(cause.map(str::to_owned))
     }
 
-    fn own_end(&self) -> Option<String> {
+    /// Why Kubernetes has ended the run, or why it does not start.
+    fn other_end(&self) -> Option<String> {
         let had_pod = self.note(annotation::POD).is_some();
         state::ended(&self.job, self.pod.as_ref(), had_pod, self.binding.as_ref()).or_else(|| {
-            let age = self.now.as_second() - self.job.creation_timestamp()?.0.as_second();
+            // Files from a store take as long as they take. Their container gives up by itself if they stall.
+            let pod = self.pod.as_ref().filter(|_| self.origin.is_submitted);
+            let since = pod.and_then(state::prepared_at).unwrap_or(self.job.creation_timestamp()?.0);
+            let age = if pod.is_some_and(state::is_working) { 0 } else { self.now.as_second() - since.as_second() };
+
             let limit = self.origin.start_seconds;
             let why = self.note(annotation::WAITS).map(|why| format!(": {why}")).unwrap_or_default();
             (age > limit && !self.pod.as_ref().is_some_and(state::has_started))
@@ -189,8 +248,11 @@ impl Run<'_> {
             let start =
                 pod.status.as_ref().and_then(|status| status.start_time.as_ref()).map_or(self.now, |time| time.0);
             self.lower_deadline(pod, self.origin.expires_at.as_second() - start.as_second()).await?;
+            self.change_record(|record| outcome::advance(record, &self.job, Some(pod))).await?;
             return Ok(self.until(self.origin.expires_at));
         }
+
+        self.name_stores().await?;
         let waits = match refusal.or_else(|| self.pod.as_ref().and_then(state::waits)) {
             None => self.last_event().await?,
             known => known,
@@ -198,7 +260,19 @@ impl Run<'_> {
         if let Some(waits) = waits.map(|why| short(&why)).filter(|why| self.note(annotation::WAITS) != Some(why)) {
             self.annotate(json!({annotation::WAITS: waits})).await?;
         }
+        self.change_record(|record| outcome::advance(record, &self.job, self.pod.as_ref())).await?;
         Ok(WHILE_STARTING)
+    }
+
+    /// Tells the container that fetches the files where the stores are now.
+    async fn name_stores(&self) -> Result<(), ApiError> {
+        let Some(pod) = self.pod.as_ref().filter(|_| self.origin.is_submitted) else { return Ok(()) };
+        let stores = addresses(&records::stores(self.requests).await?);
+
+        if pod.annotations().get(STORES_ANNOTATION) != Some(&stores) {
+            self.requests.patch(pod, json!({"metadata": {"annotations": {STORES_ANNOTATION: stores}}})).await?;
+        }
+        Ok(())
     }
 
     /// The claim comes first, because kube-scheduler would put off a pod without it.

@@ -4,6 +4,7 @@
 
 mod agent;
 mod answers;
+mod batch;
 mod borrowing;
 mod builds;
 mod connection;
@@ -57,7 +58,7 @@ const LIMIT: Duration = Duration::from_mins(30);
 
 /// Measures what hatrack costs on this machine
 ///
-/// HATRACK_AGENT, HATRACK_OPERATOR, HATRACK_FLEET, HATRACK_KEEPER, HATRACK_DRA, HATRACK_LEND and HATRACK_CLI name the programs to measure. `make bench TOPICS=...`
+/// HATRACK_AGENT, HATRACK_OPERATOR, HATRACK_FLEET, HATRACK_KEEPER, HATRACK_DRA, HATRACK_ENTRYPOINT, HATRACK_LEND and HATRACK_CLI name the programs to measure. `make bench TOPICS=...`
 /// builds them and sets these.
 #[derive(Parser)]
 struct Arguments {
@@ -93,6 +94,8 @@ enum Topic {
     Borrowing,
     /// `hatrack run` on a real kubelet, beside `kubectl run`, `kubectl cp` and Slurm's `srun`; needs root
     Runs,
+    /// `hatrack submit` of arrays, and `hatrack fetch` beside `kubectl cp`; needs root
+    Batch,
     /// `hatrack build` on that kubelet, beside `buildctl` with a daemon that already runs; needs root
     Builds,
     /// The start and the end of a job on a lent virtual machine, beside `podman run`; needs root
@@ -186,6 +189,7 @@ async fn measure(table: &mut Table, topic: Topic) -> Result<()> {
         Topic::Tunnel => tunnel::measure(table).await,
         Topic::Borrowing => with_agent(table, borrowing::measure).await,
         Topic::Runs => runs::measure(table).await,
+        Topic::Batch => batch::measure(table).await,
         Topic::Builds => builds::measure(table).await,
         Topic::Lending => lending::measure(table).await,
         Topic::Repair => repair::measure(table).await,

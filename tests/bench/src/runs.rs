@@ -50,7 +50,9 @@ pub(crate) async fn measure(table: &mut Table) -> Result<()> {
 
 pub(crate) fn programs() -> Result<Programs> {
     let (cli, operator) = (program("HATRACK_CLI")?, program("HATRACK_OPERATOR")?);
-    Ok(Programs { cli, operator, agent: program("HATRACK_AGENT")?, plugin: program("HATRACK_DRA")? })
+    let entrypoint = program("HATRACK_ENTRYPOINT")?;
+
+    Ok(Programs { cli, operator, agent: program("HATRACK_AGENT")?, plugin: program("HATRACK_DRA")?, entrypoint })
 }
 
 /// Returns the seconds of a start and of a handover.
@@ -144,7 +146,7 @@ async fn is_free(lab: &RunCluster) {
 }
 
 /// The peak of the resident memory in the status of a process.
-fn megabytes(status: &str) -> Result<f64> {
+pub(crate) fn megabytes(status: &str) -> Result<f64> {
     let line =
         status.lines().find_map(|line| line.strip_prefix("VmHWM:")).context("the process has no peak of memory")?;
     Ok(line.trim_end_matches("kB").trim().parse::<f64>()? * 1.024 / 1000.0)

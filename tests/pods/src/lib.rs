@@ -8,9 +8,10 @@ pub mod builds;
 pub mod runs;
 pub mod trials;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 
-use hatrack_testbed::{Downloads, Image, Result, program};
+use hatrack_testbed::{Downloads, Error, Image, Result, program};
 use serde_json::json;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -26,13 +27,29 @@ pub fn operator_image(downloads: &Downloads) -> Result<Image> {
 
 /// The package `hatrack-image`.
 pub fn hatrack_image(downloads: &Downloads) -> Result<Image> {
-    hatrack_image_of(&program("hatrack")?, downloads)
+    hatrack_image_of(&program("hatrack")?, &script("crates/entrypoint/build-static", &["dev"])?, downloads)
 }
 
-/// The same with this build of the command line.
-fn hatrack_image_of(built: &Path, downloads: &Downloads) -> Result<Image> {
+/// Runs a script of the repository, and returns the path that it prints.
+pub fn script(path: &str, arguments: &[&str]) -> Result<PathBuf> {
+    let program = format!("{}/../../{path}", env!("CARGO_MANIFEST_DIR"));
+    let output = Command::new(&program).args(arguments).output();
+    let output = output.map_err(|source| Error::Start { program: program.clone(), source })?;
+
+    if !output.status.success() {
+        let said = String::from_utf8_lossy(&output.stderr).into_owned();
+        return Err(Error::Failed { program, status: output.status.to_string(), output: said });
+    }
+    Ok(String::from_utf8_lossy(&output.stdout).trim_end().into())
+}
+
+/// `hatrack-image` with these builds of the command line and of `hatrack-entrypoint`.
+fn hatrack_image_of(built: &Path, entrypoint: &Path, downloads: &Downloads) -> Result<Image> {
+    let stored_entrypoint = stored(&format!("hatrack-entrypoint-{VERSION}"), "bin/hatrack-entrypoint");
     let busybox = stored("busybox", "bin/busybox");
     let image = image("hatrack", built, downloads)?.copy(&busybox, downloads.busybox()).link("/bin/busybox", &busybox);
+    let image = image.copy(&stored_entrypoint, entrypoint).link("/bin/hatrack-entrypoint", &stored_entrypoint);
+
     Ok(downloads.applets()?.iter().fold(image, |image, applet| image.link(format!("/bin/{applet}"), &busybox)))
 }
 

@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::time::sleep;
 
-use crate::hatrack_image_of;
+use crate::{hatrack_image_of, script};
 
 /// The folder of the node that has the `dev` of the fixture.
 const DEVICES: &str = "/run/devices";
@@ -32,6 +32,7 @@ pub struct Programs {
     pub operator: PathBuf,
     pub agent: PathBuf,
     pub plugin: PathBuf,
+    pub entrypoint: PathBuf,
 }
 
 impl Programs {
@@ -39,7 +40,9 @@ impl Programs {
     pub fn built() -> Self {
         let [cli, operator, agent, plugin] =
             ["hatrack", "hatrack-operator", "hatrack-agent", "hatrack-dra"].map(|name| program(name).unwrap());
-        Self { cli, operator, agent, plugin }
+        let entrypoint = script("crates/entrypoint/build-static", &["dev"]).unwrap();
+
+        Self { cli, operator, agent, plugin, entrypoint }
     }
 }
 
@@ -64,7 +67,14 @@ impl RunCluster {
     /// The node is Ready, and no hat has a warmup or a cooldown.
     pub async fn start(programs: Programs) -> Self {
         let cluster = Cluster::start(Options { audit: false, ..Options::default() }).await.unwrap();
-        cluster.import(hatrack_image_of(&programs.cli, &Downloads::find().unwrap()).unwrap()).await.unwrap();
+        Self::on(cluster, programs).await
+    }
+
+    /// The same in a cluster that can have a second node. That gets a store, but no agent and no devices.
+    pub async fn on(cluster: Cluster, programs: Programs) -> Self {
+        let image = hatrack_image_of(&programs.cli, &programs.entrypoint, &Downloads::find().unwrap());
+        cluster.import(image.unwrap()).await.unwrap();
+
         let folders = [&programs.cli, &kubectl().unwrap()].map(|program| program.parent().unwrap().to_owned());
         let path = std::env::var_os("PATH").unwrap();
         let mut lab = Self {
@@ -88,7 +98,23 @@ impl RunCluster {
         lab.start_controller();
         lab.start_plugin().await;
         lab.add_devices().await;
+        lab.stores_are_ready();
         lab
+    }
+
+    pub fn stores_are_ready(&self) {
+        self.admin("kubectl rollout status -n society-store daemonset/hatrack-store");
+    }
+
+    /// Ends the stores, as in a cluster that has none, or starts them again.
+    pub async fn set_stores(&self, are_on: bool) {
+        let selector = if are_on { Value::Null } else { json!({"no": "node"}) };
+        let patch = json!({"spec": {"template": {"spec": {"nodeSelector": selector}}}});
+        self.admin(&format!("kubectl patch -n society-store daemonset/hatrack-store --type merge -p '{patch}'"));
+
+        let ready = "kubectl get pods -n society-store -o 'jsonpath={..containerStatuses[*].ready}'";
+        let wanted = vec!["true"; if are_on { self.cluster.nodes().count() } else { 0 }].join(" ");
+        self.until("admin", ready, |found| found == wanted).await;
     }
 
     /// A file of the test. The kubeconfig of each user has its name, and users work in `project`.
@@ -218,7 +244,8 @@ impl RunCluster {
     pub fn show(&self) {
         eprintln!(
             "{}",
-            self.types("admin", "hatrack bindings; kubectl get jobs,pods -A; kubectl events -A --types Warning | tail")
+            self.types("admin", "hatrack bindings; hatrack runs --all -o wide; kubectl get jobs,pods -A; kubectl events -A --types Warning | tail; \
+                kubectl logs -n society-store -l app.kubernetes.io/name --tail 8")
                 .1
         );
         for program in self.controller.iter().chain(&self.plugin).chain(&self.daemons) {
@@ -230,6 +257,7 @@ impl RunCluster {
         self.admin("hatrack manifests crds | kubectl apply -f - && kubectl wait --for=condition=Established crd --all");
         self.admin("hatrack manifests | kubectl apply -f -");
         self.admin("hatrack manifests runs | kubectl apply -f - && kubectl scale -n society-system deployment/hatrack-runs --replicas 0");
+        self.admin("kubectl set env -n society-store daemonset/hatrack-store HATRACK_STORE_PERIOD=2s");
         let throttles =
             json!({"cooldownSeconds": 0, "warmupSeconds": 0, "maxBindingsPerWearer": 100, "maxNewHatsPerDay": 1000});
         self.admin(&format!(

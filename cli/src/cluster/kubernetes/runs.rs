@@ -11,6 +11,15 @@ use kube::{Api, Resource};
 
 use super::{Error, Kubernetes, failed};
 
+/// Ends its connection when it is dropped.
+pub struct Forwarding(pub Portforwarder);
+
+impl Drop for Forwarding {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
 impl Kubernetes {
     /// Streams are silent for as long as the command is.
     fn streams(&self, kind: Kind) -> Api<Pod> {
@@ -45,16 +54,31 @@ impl Kubernetes {
         kind: Kind,
         pod: &str,
         since: Option<Timestamp>,
+        tail: Option<u32>,
         follow: bool,
     ) -> Result<impl AsyncBufRead + use<>, Error> {
         let container = Some(container::COMMAND.to_owned());
-        let params = LogParams { container, follow, since_time: since, timestamps: true, ..LogParams::default() };
+        let params = LogParams {
+            container,
+            follow,
+            since_time: since,
+            tail_lines: tail.map(i64::from),
+            timestamps: true,
+            ..LogParams::default()
+        };
         self.streams(kind).log_stream(pod, &params).await.map_err(failed("read the output"))
     }
 
     pub async fn terminal(&self, pod: &str) -> Result<AttachedProcess, Error> {
         let params = AttachParams::interactive_tty().container(container::COMMAND).max_stdout_buf_size(1 << 16);
         self.streams(Kind::Command).attach(pod, &params).await.map_err(failed("attach the terminal"))
+    }
+
+    pub async fn exec(&self, pod: &str, command: &[String], tty: bool) -> Result<AttachedProcess, Error> {
+        let params = if tty { AttachParams::interactive_tty() } else { AttachParams::default() };
+        let params = params.container(container::COMMAND).max_stdout_buf_size(1 << 16).max_stderr_buf_size(1 << 16);
+
+        self.streams(Kind::Command).exec(pod, command, &params).await.map_err(failed("start the command"))
     }
 
     pub async fn forward(&self, pod: &str, port: u16) -> Result<Portforwarder, Error> {

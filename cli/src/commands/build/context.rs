@@ -65,7 +65,7 @@ impl Context {
         let settings = settings.with_context(|| format!("{} is invalid", folder.join(SETTINGS).display()))?;
 
         let selection = select::of_context(&root, &rules, MAX_FILES.unsigned_abs())?;
-        let upload = Upload::write(&selection, |writer| {
+        let upload = Upload::write(&selection, MAX_FILES.unsigned_abs(), |writer| {
             let mut packer = Packer::new(writer, Modes::Kept);
             packer.add_folder(Path::new(CONTEXT))?;
             packer.add_all(&root, &selection.paths, Path::new(CONTEXT))?;

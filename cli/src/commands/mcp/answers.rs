@@ -5,6 +5,7 @@ use std::fmt::Write;
 use anstream::adapter::strip_str;
 use hatrack_api::pheromone::{PheromoneSpec, default_half_life, default_intensity};
 use hatrack_api::proposal::default_ttl;
+use hatrack_api::run::Kind as RunKind;
 use hatrack_api::umwelt::includes;
 use hatrack_api::{Agent, ClusterNode, Hat, HatBinding, Pheromone, Proposal, Umwelt};
 use hatrack_service::untrusted::{clean_to, quote};
@@ -12,17 +13,18 @@ use jiff::tz::TimeZone;
 use kube::ResourceExt;
 use serde_json::Value;
 
-use super::tools::{History, Propose, Signal, Wear};
+use super::tools::{History, Propose, Runs, Signal, Wear};
 use crate::args::{HistoryFilter, IdentityOptions, duration, object_key, object_name, past_time, signal_type};
 use crate::clock;
 use crate::cluster::Cluster;
 use crate::cluster::kind::{Kind, Namespaced};
 use crate::cluster::request::HatRequest;
 use crate::commands::proposal::create::{self, Draft};
-use crate::commands::{release, signal, wear, why};
+use crate::commands::{release, run, runs, signal, wear, why};
 use crate::forecast::start::Effort;
 use crate::history;
 use crate::identity::{self, Identity};
+use crate::view::records::{self, Listing};
 use crate::view::resources::Resource;
 use crate::view::screen::Panel;
 use crate::view::table::MAX_QUOTED;
@@ -82,6 +84,26 @@ pub async fn whoami(cluster: &Cluster, options: &IdentityOptions) -> anyhow::Res
     hats.extend((unchecked > 0).then(|| format!("perhaps some of {unchecked} more that were not checked")));
     let hats = if hats.is_empty() { "none".to_owned() } else { hats.join(", ") };
     Ok(format!("{text}hats that you may ask for: {hats}\n"))
+}
+
+pub async fn runs(cluster: &Cluster, asked: Runs) -> anyhow::Result<String> {
+    let kubernetes = run::kubernetes(cluster, RunKind::Command)?;
+    let found = match &asked.name {
+        Some(key) => {
+            let (namespace, name) = split(cluster, key)?;
+            crate::runs::existing(cluster, Some(&namespace), &name).await?
+        }
+        None => runs::listed(cluster, kubernetes, false).await?,
+    };
+
+    let last = &found[found.len().saturating_sub(MAX_ROWS)..];
+    let (bindings, starts) = runs::queue(cluster, last).await;
+    let listing = Listing { bindings: &bindings, starts: &starts, folds: false, wide: false, now: clock::now() };
+    Ok(format!(
+        "live; {}\n{}",
+        records::summary(&found),
+        strip_str(&listing.table(last).quoted().render(None, true, 0))
+    ))
 }
 
 pub async fn history(cluster: &Cluster, asked: History) -> anyhow::Result<String> {

@@ -144,6 +144,7 @@ impl Server {
                 parsed::<Nothing>(arguments)?;
                 answers::whoami(cluster, &self.identity).await
             }
+            "runs" => answers::runs(cluster, parsed(arguments)?).await,
             "history" => answers::history(cluster, parsed(arguments)?).await,
             "wear" => answers::wear(cluster, &self.identity, parsed::<Wear>(arguments)?).await,
             "release" => answers::release(cluster, &parsed::<OneBinding>(arguments)?.binding).await,

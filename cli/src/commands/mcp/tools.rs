@@ -21,6 +21,12 @@ pub struct OneBinding {
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
+pub struct Runs {
+    pub name: Option<String>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub struct History {
     pub hat: Option<String>,
     pub wearer: Option<String>,
@@ -97,6 +103,13 @@ pub fn all(can_write: bool) -> Vec<Tool> {
             "whoami",
             "Shows your identity, the hats that you wear and until when, and the hats that you may ask for.",
             &json!({}),
+            &[],
+            reads.clone(),
+        ),
+        tool(
+            "runs",
+            "Shows your last 50 runs: how each stands or has ended, and when its results expire. With a name, that run or the runs of that array.",
+            &json!({"name": text("Name of a run or an array, with its namespace: default/trainer-x7k2p")}),
             &[],
             reads.clone(),
         ),

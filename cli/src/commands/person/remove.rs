@@ -9,6 +9,7 @@ use std::time::Duration;
 use hatrack_api::HatPolicySpec;
 use hatrack_api::hat_policy::{PersonIdentity, throttle};
 use hatrack_service::untrusted::clean;
+use hatrack_store::id::Id;
 use tokio::time::sleep;
 
 use super::demotion::Demotion;
@@ -170,7 +171,7 @@ impl Removal<'_> {
                 is_found |= self.note(kubernetes.delete_grant(grant).await);
             }
             if self.failure.is_some() || !(is_found || was_found) {
-                return Ok(());
+                return self.delete_keys(kubernetes).await;
             }
             was_found = !kubernetes.has_forgotten(user).await?;
             sleep(SETTLE).await;
@@ -180,6 +181,19 @@ impl Removal<'_> {
         Err(CommandError::failed(format!("the identity, requests or grants of {user} keep coming back"))
             .with_hint(hint)
             .into())
+    }
+
+    /// Deletes the key for the stores and the values of `--secret`, unless another user has the same SPIFFE id.
+    async fn delete_keys(&mut self, kubernetes: &Kubernetes) -> anyhow::Result<()> {
+        let identities = self.cluster.policy().await?.spec.identities;
+        let own = self.spiffe_id.as_ref().filter(|id| identities.iter().all(|other| other.spiffe_id != **id));
+
+        if let Some(owner) = own.map(|id| Id::of(id))
+            && kubernetes.has_store().await?
+        {
+            self.note(kubernetes.delete_store_access(&owner).await);
+        }
+        Ok(())
     }
 
     /// Deletes the bindings, then the identity, by which a repetition finds them. Returns whether there was any.

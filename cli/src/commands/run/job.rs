@@ -4,6 +4,8 @@ use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
 use hatrack_api::run::{COMMAND_ENDED, Kind, annotation, container};
+use hatrack_entrypoint::{Ending, Report};
+use hatrack_store::id::Id;
 use k8s_openapi::api::core::v1::{ContainerState, ContainerStateTerminated, Pod};
 use kube::ResourceExt;
 use tokio::sync::Notify;
@@ -29,7 +31,11 @@ pub struct State {
     pub has_job: bool,
     pub cause: Option<String>,
     pub pod: Option<Pod>,
+    /// The id of the run, if its node keeps its files.
+    pub kept: Option<Id>,
     pub lacks_results: bool,
+    /// The end of the last line: how to get what was not copied.
+    pub remedy: String,
     /// Whether the wearer has asked for the end, whatever the cause says.
     pub is_interrupted: bool,
 }
@@ -62,6 +68,10 @@ impl State {
         self.container(container::RESULTS).is_some_and(|state| state.terminated.is_none())
     }
 
+    pub fn node(&self) -> Option<&str> {
+        self.pod.as_ref()?.spec.as_ref()?.node_name.as_deref()
+    }
+
     pub fn pod_name(&self) -> String {
         self.pod.as_ref().map(ResourceExt::name_any).unwrap_or_default()
     }
@@ -76,20 +86,47 @@ impl State {
 
     /// Prints the last line.
     pub fn conclude(&self, printer: &Printer) -> Exit {
-        let cause = self.cause.as_deref().unwrap_or("the controller of runs has not said why");
-        let Some(end) = self.end_of(container::COMMAND) else {
-            printer.no(&format!("the run has ended: {cause}"));
+        let end = self.end_of(container::COMMAND);
+        let report = end.and_then(|end| Report::parse(end.message.as_deref()?));
+        let own = report
+            .as_ref()
+            .map(|report| if report.ending == Ending::Exited { COMMAND_ENDED } else { "the command was stopped" });
+        let cause = self.cause.as_deref().or(own);
+
+        let code = report.map(|report| report.code).or(end.map(|end| end.exit_code));
+        let lack = if self.lacks_results { ", without all its results" } else { "" };
+        let ending = Conclusion { code, details: format!("{}{lack}", self.duration()), cause };
+        ending.print(&self.remedy, self.lacks_results, printer)
+    }
+}
+
+/// How a run has ended.
+pub struct Conclusion<'a> {
+    /// `None` if the command has not started, or its end is unknown.
+    pub code: Option<i32>,
+    /// What follows the code: ` after 41m`.
+    pub details: String,
+    pub cause: Option<&'a str>,
+}
+
+impl Conclusion<'_> {
+    /// Prints the last line.
+    pub fn print(&self, remedy: &str, lacks_results: bool, printer: &Printer) -> Exit {
+        let cause = self.cause.unwrap_or("the controller of runs has not said why");
+        let Some(code) = self.code else {
+            printer.no(&format!("the run has ended: {cause}{remedy}"));
             return Exit::No;
         };
-        let (time, lack) = (self.duration(), if self.lacks_results { ", without all its results" } else { "" });
-        let text = format!("ended with {}{time}{lack}: {cause}", end.exit_code);
+
         // A command that handles SIGTERM can end with 0, and a workflow must not take that for the end of its work.
-        let exit = match end.exit_code {
-            0 if self.cause.as_ref().is_some_and(|cause| !cause.starts_with(COMMAND_ENDED)) => Exit::No,
-            0 if self.lacks_results => Exit::Error,
+        let exit = match code {
+            0 if self.cause.is_some_and(|cause| !cause.starts_with(COMMAND_ENDED)) => Exit::No,
+            0 if lacks_results => Exit::Error,
             0 => Exit::Success,
             code => Exit::Code(code.try_into().unwrap_or(u8::MAX)),
         };
+
+        let text = format!("ended with {code}{}: {cause}{remedy}", self.details);
         if exit == Exit::Success {
             printer.ok(&text);
         } else {
@@ -145,7 +182,8 @@ impl<'a> Job<'a> {
             Some(name) => self.kubernetes.pod_of_run(self.kind, &name).await?,
             None => None,
         };
-        let state = State { has_job: true, cause: note(annotation::CAUSE), pod, ..State::default() };
+        let kept = note(annotation::KEPT).and_then(|run| run.parse().ok());
+        let state = State { has_job: true, cause: note(annotation::CAUSE), pod, kept, ..State::default() };
         let waits = note(annotation::WAITS).filter(|_| state.cause.is_none() && !state.has_started(container::COMMAND));
         if let Some(waits) = waits.filter(|waits| *waits != self.last_wait.replace(waits.clone())) {
             self.say(&format!("waiting: {waits}"));

@@ -1,4 +1,4 @@
-//! Shows the log of a run's command. After a lost connection it goes on where it was, by the times of the lines.
+//! Shows the log that the kubelet has of a run's command. After a lost connection it goes on where it was, by the times of the lines.
 
 use std::time::Duration;
 
@@ -38,9 +38,15 @@ pub struct Cursor {
     has_gap: bool,
     /// Whether a line had no time, which makes it an error of the kubelet.
     has_error: bool,
+    /// Where the first stream begins.
+    tail: Option<u32>,
 }
 
 impl Cursor {
+    pub fn new(tail: Option<u32>) -> Self {
+        Self { tail, ..Self::default() }
+    }
+
     /// Prepares for a new stream, and returns the time from which that has to begin. The API takes whole seconds.
     fn rewind(&mut self) -> Option<Timestamp> {
         (self.time, self.repeated) = (Some(Vec::new()), self.last.map_or(0, |(_, count, _)| count));
@@ -97,7 +103,9 @@ impl Cursor {
 /// Shows what is new in the log. With `follow`, it goes on until the command or the connection ends. The inner error is that of the connection.
 pub async fn show(job: &Job<'_>, pod: &str, cursor: &mut Cursor, follow: bool) -> anyhow::Result<anyhow::Result<()>> {
     let silent = || Ok(Err(CommandError::failed("failed to read the output: the node does not answer").into()));
-    let mut stream = match timeout(SILENCE, job.kubernetes.log(job.kind, pod, cursor.rewind(), follow)).await {
+    let since = cursor.rewind();
+    let tail = cursor.tail.filter(|_| since.is_none());
+    let mut stream = match timeout(SILENCE, job.kubernetes.log(job.kind, pod, since, tail, follow)).await {
         Ok(Ok(stream)) => Box::pin(stream),
         Ok(Err(error)) => return Ok(Err(error.into())),
         Err(_) => return silent(),
@@ -122,8 +130,8 @@ pub async fn show(job: &Job<'_>, pod: &str, cursor: &mut Cursor, follow: bool) -
 }
 
 /// Shows the log until the command has ended, or a machine that is cut off leaves that open. Returns the last state.
-pub async fn follow(job: &Job<'_>, mut state: State) -> anyhow::Result<State> {
-    let (pod, mut cursor, mut pause) = (state.pod_name(), Cursor::default(), RETRY.0);
+pub async fn follow(job: &Job<'_>, mut state: State, tail: Option<u32>) -> anyhow::Result<State> {
+    let (pod, mut cursor, mut pause) = (state.pod_name(), Cursor::new(tail), RETRY.0);
     let (mut give_up, mut is_reported) = (None, false);
     while state.has_started(container::COMMAND) {
         let (is_over, began) = (state.is_over(), Instant::now());

@@ -7,13 +7,13 @@ use std::time::Duration;
 use anyhow::Context;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use kube::api::Portforwarder;
 use tokio::io::{AsyncRead, AsyncWrite, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
 
 use super::job::Job;
 use crate::args::Forward;
+use crate::cluster::kubernetes::Forwarding;
 use crate::errors::CommandError;
 use crate::output::{Printer, style};
 
@@ -73,23 +73,14 @@ async fn forward(job: &Job<'_>, pod: &str, port: u16, mut local: TcpStream) -> a
     Ok(())
 }
 
-/// Ends its connection when it is dropped.
-pub struct Connection(Portforwarder);
-
-impl Drop for Connection {
-    fn drop(&mut self) {
-        self.0.abort();
-    }
-}
-
 /// Connects to a port of the pod.
 pub async fn connect(
     job: &Job<'_>,
     pod: &str,
     port: u16,
-) -> anyhow::Result<(Connection, impl AsyncRead + AsyncWrite + Unpin + Send + use<>)> {
+) -> anyhow::Result<(Forwarding, impl AsyncRead + AsyncWrite + Unpin + Send + use<>)> {
     let mut forwarder =
         timeout(CONNECT_TIMEOUT, job.kubernetes.forward(pod, port)).await.context("the node does not answer")??;
     let stream = forwarder.take_stream(port).context("the connection has no such port")?;
-    Ok((Connection(forwarder), stream))
+    Ok((Forwarding(forwarder), stream))
 }

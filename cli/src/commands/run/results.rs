@@ -1,112 +1,109 @@
-//! Copies a folder of a run back to this computer.
+//! The results that `--output` names. A local file that they replace is kept.
 
 use std::fs;
-use std::io::{self, BufRead, BufReader, Read};
-use std::path::Path;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::Context;
-use hatrack_api::run::RESULTS_PORT;
-use tokio::io::{AsyncRead, AsyncReadExt};
-use tokio::runtime::Handle;
-use tokio::time::{sleep, timeout};
+use hatrack_store::download::{Destination, Existing, Summary};
+use hatrack_store::path::WorkPath;
+use hatrack_store::wire::Listing;
 
 use super::job::Job;
-use super::ports;
-use super::upload::PROGRESS;
-use crate::archive::{Target, Unpacked, unpack};
-use crate::commands::run_files::{ABSENT, FILE, FOLDER};
-use crate::errors::{self, CommandError};
-use crate::view::{amount, runs};
+use crate::args::Run;
+use crate::errors;
+use crate::runs::Kept;
+use crate::runs::copy::{self, Copier};
+use crate::view::runs::quoted;
 
-const SILENCE: Duration = Duration::from_secs(30);
+/// The folder, beside the results, that has a folder with the replaced files for each run.
+const REPLACED: &str = ".hatrack-replaced";
 
-/// Limits of the pause between two attempts. A short command can end before its results are served.
-const PAUSE: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(16));
+/// How long to try for a store that does not answer.
+const PATIENCE: Duration = Duration::from_mins(2);
 
-/// Fetches a folder or file as it is now.
-///
-/// The pod has the only copy, so this tries for as long as the pod is there. The controller limits that to an hour after the command.
-pub async fn fetch(job: &Job<'_>, pod: &str, path: &Path) -> anyhow::Result<()> {
-    let (mut pause, name) = (PAUSE.0, path.display());
-    let unpacked = loop {
-        let error = match attempt(job, pod, path).await {
-            Ok(unpacked) => break unpacked,
-            Err(error) => error.context(format!("failed to copy `{name}` back")),
+pub struct Results {
+    pub paths: Vec<WorkPath>,
+    pub to: PathBuf,
+    /// The options of `hatrack fetch` that name the folder.
+    option: String,
+}
+
+impl Results {
+    /// `None` without `--output`.
+    pub fn of(options: &Run) -> Option<Self> {
+        let mut paths = options.output.clone();
+        paths.sort();
+        paths.dedup_by(|inner, outer| inner.is_in(outer));
+
+        let to = options.to.clone().unwrap_or_else(|| ".".into());
+        let option = options.to.as_ref().map(|to| format!(" --to {}", quoted(&to.display().to_string())));
+        (!paths.is_empty()).then(|| Self { paths, to, option: option.unwrap_or_default() })
+    }
+
+    fn aside(&self, run: &str) -> PathBuf {
+        self.to.join(REPLACED).join(run)
+    }
+
+    pub fn destination(&self, run: &str) -> Destination {
+        Destination::computer(self.to.clone(), Existing::Kept(self.aside(run)))
+    }
+
+    /// The command that copies them later. `run` are the arguments that name the run.
+    pub fn command(&self, run: &str) -> String {
+        let paths: Vec<String> = self.paths.iter().map(|path| quoted(&path.to_string())).collect();
+
+        format!("hatrack fetch {run} {}{}", paths.join(" "), self.option)
+    }
+
+    /// Says what was copied. Fails if that is nothing, because the path is probably wrong.
+    pub fn report(&self, job: &Job<'_>, run: &str, path: &WorkPath, summary: &Summary) -> anyhow::Result<()> {
+        if !summary.kept.is_empty() {
+            _ = fs::write(self.to.join(REPLACED).join(".gitignore"), "*\n");
+        }
+
+        anyhow::ensure!(
+            summary.files + summary.links.len() > 0,
+            "the command has made no `{path}` to copy back, or nothing in it"
+        );
+        job.say(&copy::sentence(path, summary, Some(&self.aside(run))));
+        anyhow::ensure!(summary.changing.is_empty(), "the command has not stopped writing `{path}`");
+        Ok(())
+    }
+
+    /// Copies what the command has written from its store. A path that fails stops no other.
+    pub async fn fetch(&self, job: &Job<'_>, kept: &Kept, run: &str) -> Fetched {
+        let copier = Copier {
+            kept,
+            listing: Listing::Changed,
+            destination: self.destination(run),
+            patience: PATIENCE,
+            label: job.label(),
+            printer: job.printer,
         };
-        if job.look().await.is_ok_and(|state| !state.serves_results()) {
-            let message = format!("the pod has ended with the hat: what was not copied of `{name}` before is lost");
-            return Err(CommandError::failed(message).with_hint("a hat with `run.volume` keeps /data").into());
-        }
-        if pause == PAUSE.0 * 8 {
+
+        let mut fetched = Fetched::All;
+        for path in &self.paths {
+            let (error, outcome) = match copier.copy(path).await {
+                Ok(summary) => match self.report(job, run, path, &summary) {
+                    Ok(()) => continue,
+                    Err(error) => (error, if summary.changing.is_empty() { Fetched::Absent } else { Fetched::Partly }),
+                },
+                Err(error) if error.is_absent() => (error.into(), Fetched::Absent),
+                Err(error) => {
+                    (anyhow::Error::new(error).context(format!("failed to copy `{path}` back")), Fetched::Partly)
+                }
+            };
             errors::report(&error, job.printer);
-            job.printer
-                .note("trying again for up to an hour, so that you can mend the cause; Ctrl-C gives the results up");
+            fetched = fetched.max(outcome);
         }
-        sleep(pause).await;
-        pause = (pause * 2).min(PAUSE.1);
-    };
-    match unpacked {
-        Some(Unpacked { files, bytes, links }) => {
-            let links =
-                if links.is_empty() { String::new() } else { format!("; links are left out: {}", runs::some(&links)) };
-            job.say(&format!("copied `{name}`: {}{links}", runs::files(files, bytes)));
-        }
-        None => anyhow::bail!("the command has made no `{name}` to copy back"),
-    }
-    Ok(())
-}
-
-async fn attempt(job: &Job<'_>, pod: &str, path: &Path) -> anyhow::Result<Option<Unpacked>> {
-    let (_connection, stream) = ports::connect(job, pod, RESULTS_PORT).await?;
-    let received = Arc::new(AtomicU64::new(0));
-    let reader = Blocking { stream, runtime: Handle::current(), received: Arc::clone(&received) };
-    let path = path.to_owned();
-    let mut unpacked = tokio::task::spawn_blocking(move || receive(BufReader::with_capacity(1 << 16, reader), &path));
-    loop {
-        match timeout(PROGRESS, &mut unpacked).await {
-            Ok(done) => return done?,
-            Err(_) => job.say(&format!("received {}", amount::of_files(received.load(Ordering::Relaxed)))),
-        }
+        fetched
     }
 }
 
-fn receive(mut answer: impl BufRead, path: &Path) -> anyhow::Result<Option<Unpacked>> {
-    let mut line = String::new();
-    anyhow::ensure!(answer.by_ref().take(4096).read_line(&mut line)? > 0, "the pod does not answer");
-    match line.trim_end() {
-        ABSENT => Ok(None),
-        FOLDER => {
-            fs::create_dir_all(path).context("failed to create the folder")?;
-            unpack(answer, path, Target::Computer).map(Some)
-        }
-        // The archive could have other files too.
-        FILE => {
-            let parent = Path::new(".").join(path.parent().unwrap_or(path));
-            let folder = fs::create_dir_all(&parent).and_then(|()| tempfile::tempdir_in(&parent))?;
-            let unpacked = unpack(answer, folder.path(), Target::Computer)?;
-            if unpacked.files > 0 {
-                fs::rename(folder.path().join(path.file_name().unwrap_or_default()), path)?;
-            }
-            Ok(Some(unpacked))
-        }
-        error => anyhow::bail!("{error}"),
-    }
-}
-
-/// A stream for a thread that may block.
-struct Blocking<S> {
-    stream: S,
-    runtime: Handle,
-    received: Arc<AtomicU64>,
-}
-
-impl<S: AsyncRead + Unpin> Read for Blocking<S> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let length = self.runtime.block_on(async { timeout(SILENCE, self.stream.read(buffer)).await })??;
-        self.received.fetch_add(length as u64, Ordering::Relaxed);
-        Ok(length)
-    }
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Fetched {
+    All,
+    /// The command has written its results elsewhere, or none.
+    Absent,
+    Partly,
 }

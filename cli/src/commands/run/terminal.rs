@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::Context;
 use futures::SinkExt;
 use hatrack_api::run::container;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Status;
 use kube::api::{AttachedProcess, TerminalSize};
 use ratatui::crossterm::terminal;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, Stdin};
@@ -28,10 +29,10 @@ pub fn must_exist() -> Result<(), CommandError> {
 }
 
 /// While it exists, each key goes to the command, also Ctrl-C.
-struct RawMode;
+pub struct RawMode;
 
 impl RawMode {
-    fn enter() -> anyhow::Result<Self> {
+    pub fn enter() -> anyhow::Result<Self> {
         terminal::enable_raw_mode().context("failed to take the terminal")?;
         Ok(Self)
     }
@@ -56,7 +57,7 @@ pub async fn attach(job: &Job<'_>, mut state: State) -> anyhow::Result<State> {
                 job.say("connected; press Enter if you see no prompt");
                 let _raw = RawMode::enter()?;
                 tokio::select! {
-                    relayed = relay(job, process, &mut stdin) => relayed?,
+                    relayed = relay(job, process, &mut stdin) => drop(relayed?),
                     // Its machine may be cut off.
                     () = async { _ = job.until(|state| state.cause.is_some()).await; sleep(3 * TIMEOUT).await } => {}
                 }
@@ -70,13 +71,13 @@ pub async fn attach(job: &Job<'_>, mut state: State) -> anyhow::Result<State> {
         };
     }
     if !was_attached && state.has_started(container::COMMAND) {
-        return log::follow(job, state).await;
+        return log::follow(job, state, None).await;
     }
     Ok(state)
 }
 
-/// Ends with the connection. An error is one of this computer.
-async fn relay(job: &Job<'_>, mut process: AttachedProcess, stdin: &mut Stdin) -> anyhow::Result<()> {
+/// Ends with the connection, and returns its last word. An error is one of this computer.
+pub async fn relay(job: &Job<'_>, mut process: AttachedProcess, stdin: &mut Stdin) -> anyhow::Result<Option<Status>> {
     let (Some(mut keys), Some(mut screen), Some(mut sizes)) =
         (process.stdin(), process.stdout(), process.terminal_size())
     else {
@@ -105,12 +106,12 @@ async fn relay(job: &Job<'_>, mut process: AttachedProcess, stdin: &mut Stdin) -
             tokio::select! {
                 biased;
                 Ok(length @ 1..) = screen.read(&mut shown) => job.relay(&shown[..length]).await?,
-                _ = &mut status => return Ok(()),
+                status = &mut status => return Ok(status),
             }
         }
     };
     tokio::select! {
         ended = output => ended,
-        ((), ()) = futures::future::join(input, resize) => Ok(()),
+        ((), ()) = futures::future::join(input, resize) => Ok(None),
     }
 }

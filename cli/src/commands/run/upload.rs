@@ -3,30 +3,42 @@
 use std::cell::Cell;
 use std::fs::File;
 use std::io::{BufWriter, Read, Seek, Write};
-use std::path::Path;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context;
-use hatrack_api::run::{Files, MAX_FILES, container};
+use hatrack_api::run::{Files, container};
+use hatrack_store::path::WorkPath;
 use tokio::time::sleep;
 
 use super::job::{Job, State};
-use crate::archive::select::{self, Selection};
-use crate::archive::{Digested, pack};
-use crate::args::Run;
+use crate::archive::select::{self, Selection, Wishes};
+use crate::archive::{Digested, pack_selection};
+use crate::args::CommandOptions;
 use crate::errors::{self, CommandError};
 use crate::output::{Printer, style};
+use crate::runs::copy::PROGRESS;
 use crate::view::{amount, runs};
 
 const CHUNK: u64 = 64 << 10;
-
-/// Time between two lines about a long transfer.
-pub const PROGRESS: Duration = Duration::from_secs(3);
 
 pub struct Upload {
     pub files: Files,
     /// It has no name, so it goes with this process.
     archive: File,
+}
+
+/// It has a position of its own, because the thread of an upload that has failed may still be reading.
+struct Reader {
+    archive: File,
+    offset: u64,
+}
+
+impl Read for Reader {
+    fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
+        self.archive.read_at(buffer, self.offset).inspect(|length| self.offset += *length as u64)
+    }
 }
 
 /// Refuses `/` and the home folder.
@@ -40,32 +52,58 @@ pub fn must_be_project(root: &Path, command: &str, hint: &str) -> Result<(), Com
 }
 
 impl Upload {
-    pub fn pack(options: &Run, printer: &Printer) -> anyhow::Result<Self> {
+    /// The files of the current folder, or `None` with `--no-files`. What is in `results` is expected to come from the cluster.
+    pub fn pack(
+        options: &CommandOptions,
+        results: &[WorkPath],
+        limit: u64,
+        verb: &str,
+        printer: &Printer,
+    ) -> anyhow::Result<Option<Self>> {
+        if options.no_files {
+            return Ok(None);
+        }
+
         let root = std::env::current_dir().context("failed to find the current folder")?;
-        must_be_project(&root, "run", "go to the folder of your project, or use `--no-files`")?;
-        let selection =
-            select::of_project(&root, &options.include, options.output.as_deref(), MAX_FILES.unsigned_abs())?;
-        let upload = Self::write(&selection, |writer| pack(&root, &selection.paths, writer))?;
-        let bytes = upload.files.bytes.unsigned_abs();
+        must_be_project(&root, verb, "go to the folder of your project, or use `--no-files`")?;
+
+        let results: Vec<PathBuf> =
+            results.iter().filter(|path| !path.is_root()).map(|path| path.as_path().to_owned()).collect();
+        let wishes = Wishes { include: &options.include, exclude: &options.exclude, results: &results };
+        let selection = select::of_project(&root, &wishes, limit)?;
+        let upload = Self::write(&selection, limit, |writer| pack_selection(&root, &selection, writer))?;
+
         let left_out =
             match if options.only_prints { selection.left_out.join(", ") } else { runs::some(&selection.left_out) } {
                 names if names.is_empty() => names,
                 names => format!("; left out, unless you `--include` them: {names}"),
             };
-        printer.labelled(style::HINT, "run:", &format!("{}{left_out}", runs::files(selection.files, bytes)));
-        Ok(upload)
+        let files = runs::files(selection.files, upload.files.bytes.unsigned_abs());
+        printer.labelled(style::HINT, &format!("{verb}:"), &format!("{files}{left_out}"));
+
+        if !selection.dangling.is_empty() {
+            let links = runs::some(&selection.dangling);
+            printer.note(&format!("these links will lead nowhere, unless you `--include` what they lead to: {links}"));
+        }
+        Ok(Some(upload))
+    }
+
+    /// The archive from its start.
+    pub fn reader(&self) -> std::io::Result<impl Read + Send + use<>> {
+        Ok(Reader { archive: self.archive.try_clone()?, offset: 0 })
     }
 
     /// `pack` writes the archive of the selection.
     pub fn write(
         selection: &Selection,
+        limit: u64,
         pack: impl FnOnce(&mut dyn Write) -> anyhow::Result<()>,
     ) -> anyhow::Result<Self> {
         let mut archive = tempfile::tempfile().context("failed to create the archive in TMPDIR")?;
         pack(&mut BufWriter::with_capacity(1 << 16, &archive))?;
         let bytes = archive.stream_position()?;
-        if bytes > MAX_FILES.unsigned_abs() {
-            return Err(selection.too_large(MAX_FILES.unsigned_abs()).into());
+        if bytes > limit {
+            return Err(selection.too_large(limit).into());
         }
         archive.rewind()?;
         Ok(Self { files: Files { sha256: Digested::new(&archive).finish()?, bytes: bytes.try_into()? }, archive })

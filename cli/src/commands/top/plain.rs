@@ -25,6 +25,8 @@ pub async fn run(live: &mut Live, printer: &Printer) -> anyhow::Result<()> {
 struct Report {
     is_live: Option<bool>,
     events: Option<Vec<Event>>,
+    /// The records of runs can arrive after the first report.
+    began_at: Option<Timestamp>,
 }
 
 impl Report {
@@ -41,7 +43,11 @@ impl Report {
         }
         if is_live {
             let events = view.events();
-            let is_new = |event: &&Event| self.events.as_ref().is_some_and(|known| !known.contains(event));
+            let began_at = *self.began_at.get_or_insert(now);
+            let is_new = |event: &&Event| {
+                self.events.as_ref().is_some_and(|known| !known.contains(event))
+                    && !(event.is_end_of_run() && event.at < began_at)
+            };
             lines.extend(events.iter().rev().filter(is_new).map(|event| screen::event_line(event) + "\n"));
             self.events = Some(events);
         }

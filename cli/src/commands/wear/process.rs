@@ -10,6 +10,8 @@ use std::process::ExitStatus;
 use std::time::Duration;
 
 use anyhow::Context;
+use futures::future::OptionFuture;
+use nix::libc;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use tokio::process::{Child, Command};
@@ -20,11 +22,15 @@ use crate::errors::CommandError;
 /// Added to the number of a signal for the exit code, as a shell does.
 const SIGNAL_OFFSET: i32 = 128;
 
+/// The exit code after SIGHUP, which a terminal sends when it closes.
+pub const HUNG_UP: u8 = 129;
+
 /// The signals that would end this process. While they are handled here, they do not.
 pub struct Signals {
     interrupt: Listener,
     terminate: Listener,
-    hang_up: Listener,
+    /// `None` under `nohup`.
+    hang_up: Option<Listener>,
 }
 
 impl Signals {
@@ -32,7 +38,7 @@ impl Signals {
         Ok(Self {
             interrupt: signal(SignalKind::interrupt())?,
             terminate: signal(SignalKind::terminate())?,
-            hang_up: signal(SignalKind::hangup())?,
+            hang_up: (!ignores_hang_up()).then(|| signal(SignalKind::hangup())).transpose()?,
         })
     }
 
@@ -45,8 +51,17 @@ impl Signals {
         tokio::select! {
             _ = self.interrupt.recv() => Signal::SIGINT,
             _ = self.terminate.recv() => Signal::SIGTERM,
-            _ = self.hang_up.recv() => Signal::SIGHUP,
+            Some(_) = OptionFuture::from(self.hang_up.as_mut().map(Listener::recv)) => Signal::SIGHUP,
         }
+    }
+}
+
+#[expect(unsafe_code, reason = "nix cannot read the action of a signal without setting it")]
+fn ignores_hang_up() -> bool {
+    // SAFETY: all zeros are a valid `sigaction`, and without a new action the call only writes to that.
+    unsafe {
+        let mut action: libc::sigaction = std::mem::zeroed();
+        libc::sigaction(libc::SIGHUP, std::ptr::null(), &raw mut action) == 0 && action.sa_sigaction == libc::SIG_IGN
     }
 }
 

@@ -81,7 +81,8 @@ pub async fn granted_term(cluster: &Cluster, hat: &Hat, term: Option<Duration>) 
 /// Refuses a request of which the cluster would drop a part.
 pub async fn must_be_stored(cluster: &Cluster, request: &HatRequest) -> anyhow::Result<()> {
     let Cluster::Kubernetes(kubernetes) = cluster else { return Ok(()) };
-    if request.node.is_none() && request.devices.is_empty() && request.term.is_none() {
+    let has_new_parts = request.run.as_ref().is_some_and(|run| run.signature_format().is_some());
+    if request.node.is_none() && request.devices.is_empty() && request.term.is_none() && !has_new_parts {
         return Ok(());
     }
     let stored = kubernetes.dry_run(request).await?.spec;
@@ -89,6 +90,7 @@ pub async fn must_be_stored(cluster: &Cluster, request: &HatRequest) -> anyhow::
         ("--devices", stored.devices != request.devices),
         ("--node", stored.node_name != request.node),
         ("--for", stored.term_seconds != request.term),
+        ("submit` and `--secret", has_new_parts && stored.run != request.run),
     ];
     let Some((option, _)) = dropped.into_iter().find(|(_, is_dropped)| *is_dropped) else { return Ok(()) };
     let hint = format!("ask an administrator to run `{}` and to upgrade the operator", apply_manifests("crds"));

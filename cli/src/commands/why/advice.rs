@@ -5,7 +5,7 @@ use std::path::Path;
 use hatrack_api::cluster_node::{Attribute, Device, DeviceClass, attribute, capacity, condition};
 use hatrack_api::hat_policy::NAME;
 use hatrack_api::health::Reason;
-use hatrack_api::{Hat, HatBinding, HatPolicy};
+use hatrack_api::{Hat, HatBinding, HatPolicy, batch};
 use hatrack_hats::explain::{Lack, Misfit};
 use hatrack_hats::placement::{NodeFit, needs, never};
 use hatrack_hats::requirements::{HAS_TUNNEL, TAKES_RUNS};
@@ -68,6 +68,10 @@ impl Advisor<'_> {
                 format!(
                     "wait until another binding of the wearer for {hat} ends, or increase spec.throttles.maxDevicesPerWearer of the hat"
                 )
+            }
+            Rule::Succession if batch::hold(binding).as_ref() == Some(&held.message) => {
+                "only waiting helps, and `hatrack runs` shows the other runs; the controller of runs lets it go"
+                    .to_owned()
             }
             Rule::Policy => create_first_hats(*folder),
             Rule::HatExists => format!("create the hat {hat}; run `hatrack hats{option}` to list the existing hats"),
@@ -161,9 +165,16 @@ impl Advisor<'_> {
 
     /// The advice for a request that only waits for others.
     fn turn(&self) -> Option<String> {
-        let is_taken = |(_, fit): &NodeFit| {
+        // Where the devices differ, the misfit is about one that is free.
+        let has_hats = |node: &str| {
+            let is_there =
+                |other: &HatBinding| other.status.as_ref().is_some_and(|it| it.node_name.as_deref() == Some(node));
+            self.world.bindings().any(|(_, other)| is_there(other))
+        };
+        let is_taken = |(node, fit): &NodeFit| {
             fit.as_ref().is_err_and(|misfit| match Lack::of(misfit) {
                 Some(lack) => [Lack::FreeCores, Lack::FreeMemory, Lack::FreeVolume, Lack::Reservation].contains(&lack),
+                None if matches!(misfit, Misfit::Selector { .. } | Misfit::TooSmall { .. }) => has_hats(node),
                 None => matches!(misfit, Misfit::InUse(_) | Misfit::TooFew { in_use: true, .. }),
             })
         };
@@ -205,8 +216,16 @@ impl Advisor<'_> {
             let conditions = self.world.node(node)?.node.status.as_ref()?.conditions.as_ref()?;
             let found = conditions.iter().find(|found| found.type_ == condition::STARTS_PODS)?;
             Some(format!("{node} takes {}; `kubectl describe node {node}` shows more", found.message))
+        } else if let Some(node) = first(Lack::Disk) {
+            Some(format!(
+                "free the disk of {node}: `hatrack runs --all` lists the runs that it keeps, and `hatrack runs remove` deletes them"
+            ))
         } else if first(Lack::Claim).is_some() {
             Some(format!("an administrator creates the PersistentVolumeClaim of {hat} in the namespace society-runs"))
+        } else if first(Lack::Dataset).is_some() {
+            Some(format!(
+                "a data set of {hat} belongs to other machines, or its claim is missing: see status.datasets in `hatrack hats {hat} -o yaml{option}`"
+            ))
         } else if first(Lack::Cores).or(first(Lack::Memory)).is_some() {
             Some(format!("ask again with a smaller `--size`; `hatrack hats {hat}{option}` lists the sizes"))
         } else {

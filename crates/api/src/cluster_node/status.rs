@@ -53,6 +53,10 @@ pub struct ClusterNodeStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub runs: Option<bool>,
 
+    /// True while less than 15 % of the disk is free on which the results of runs are kept. No further run is placed here then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lacks_disk: Option<bool>,
+
     /// Percentage of the threads that other pods take, by the configuration of the machine. `spec.reserved.cpu` overrides it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 100))]

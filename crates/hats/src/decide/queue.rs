@@ -6,6 +6,7 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use hatrack_api::HatBinding;
+use hatrack_api::batch::Batch;
 use jiff::Timestamp;
 
 use crate::objects::status_of;
@@ -87,7 +88,10 @@ impl Queue {
         keys.sort();
         keys.dedup();
 
-        let requests: Vec<Waiting> = keys.into_iter().filter_map(|key| Waiting::of(world, key)).collect();
+        // An array is made within a second, and starts in the order of its indexes.
+        let mut requests: Vec<Waiting> = keys.into_iter().filter_map(|key| Waiting::of(world, key)).collect();
+        requests.sort_by_key(|request| (request.key.0, Batch::of(&request.binding).map(|batch| batch.member.index)));
+
         let mut queue = Self { lines: vec![], heads: BinaryHeap::new(), last: None, now };
         let mut positions: HashMap<(&str, Class), usize> = HashMap::new();
         for request in &requests {

@@ -72,8 +72,10 @@ impl Decision {
         let lifetime_wearers = Some(tally.wearers().max(known.lifetime_wearers.unwrap_or(0)));
         let conditions = self.hat_conditions(name, &known.conditions);
         let volume = self.world.volume_of(hat).cloned();
+        let datasets: Vec<_> = self.world.datasets_of(hat).cloned().collect();
         let is_known = hat.status.is_some()
             && known.volume == volume
+            && known.datasets == datasets
             && (known.reputation, known.lifetime_wearers) == (reputation, lifetime_wearers)
             && known.conditions == conditions
             && known.current_wearers.iter().map(String::as_str).eq(wearers());
@@ -83,6 +85,7 @@ impl Decision {
             lifetime_wearers,
             current_wearers: current_wearers(),
             volume,
+            datasets,
             conditions,
         })
     }

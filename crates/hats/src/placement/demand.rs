@@ -52,8 +52,11 @@ impl<'a> Demand<'a> {
         };
 
         let requirements = requirements.of_request(&world.evaluator, spec);
-        let run =
-            size.map(|size| RunDemand { resources: size.resources(), volume: volume::of(world, hat, id, now.wall) });
+        let run = size.map(|size| RunDemand {
+            resources: size.resources(),
+            volume: volume::of(world, hat, id, now.wall),
+            datasets: world.datasets_of(hat).cloned().collect(),
+        });
         Ok(Some(Self { id, binding, requirements, run, ends, now }))
     }
 
@@ -104,7 +107,7 @@ impl<'a> Demand<'a> {
     pub fn is_open(&self, world: &World, node: &NodeView) -> bool {
         unavailable(node, self.id, self.now.steady).is_none()
             && self.lasting_lack(world, node).is_none()
-            && !self.lacks_pods(world, node)
+            && self.fault(world, node).is_none()
             && self.present_lack(world, node, &node.room(true)).is_none()
     }
 
@@ -114,9 +117,7 @@ impl<'a> Demand<'a> {
             Err(misfit) if !misfit.is_about_holders() => return Err(misfit),
             fit => fit,
         };
-        if let Some(lack) =
-            self.lasting_lack(world, node).or_else(|| self.lacks_pods(world, node).then_some(Lack::Pods))
-        {
+        if let Some(lack) = self.lasting_lack(world, node).or_else(|| self.fault(world, node)) {
             return Err(lack.into());
         }
 
@@ -148,14 +149,19 @@ impl<'a> Demand<'a> {
         } else if counts && left.memory_bytes < 0 {
             Some(Lack::Memory)
         } else {
-            run.volume.as_ref()?.lasting_lack(name_of(&node.node.metadata))
+            run.lasting_lack(name_of(&node.node.metadata))
         }
     }
 
-    fn lacks_pods(&self, world: &World, node: &NodeView) -> bool {
-        self.run.is_some()
-            && world.rules.shares_by(SharingRule::Pods)
-            && !node.starts_pods().unwrap_or(!world.awaits_pod_conditions)
+    /// What keeps a node from starting any run, until somebody mends it.
+    fn fault(&self, world: &World, node: &NodeView) -> Option<Lack> {
+        self.run.as_ref()?;
+
+        if world.rules.shares_by(SharingRule::Pods) && !node.starts_pods().unwrap_or(!world.awaits_pod_conditions) {
+            Some(Lack::Pods)
+        } else {
+            (node.node.status.as_ref()?.lacks_disk == Some(true)).then_some(Lack::Disk)
+        }
     }
 
     /// What the run lacks in some room of a node.

@@ -21,11 +21,7 @@ pub(super) fn granted_size<'a>(hat: &'a HatSpec, request: &HatBindingSpec) -> Re
         return Err(format!("the request is for a tunnel, which the hat {name} does not grant"));
     }
 
-    let size = request.run.as_ref().map(|run| match &hat.run {
-        Some(limits) => limits.size_of(name, run),
-        None => Err(format!("the request is for a run, which the hat {name} does not grant")),
-    });
-    let size = size.transpose()?;
+    let size = request.run.as_ref().map(|run| hat.size_of(name, run)).transpose()?;
 
     for DeviceCount { name: wanted, count } in &request.devices {
         let Some(granted) = device_requests(hat).find(|granted| granted.name == *wanted) else {

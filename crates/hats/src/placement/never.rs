@@ -69,7 +69,7 @@ fn lasting_misfit(world: &World, demand: &Demand<'_>, node: &NodeView) -> Option
         {
             demand.lasting_lack(world, node).map(Misfit::from)
         }
-        misfit if misfit == Lack::Pods.into() => None,
+        misfit if misfit == Lack::Pods.into() || misfit == Lack::Disk.into() => None,
         misfit => Some(misfit),
     }
 }

@@ -11,6 +11,21 @@ use crate::world::room::When;
 pub(crate) struct RunDemand {
     pub resources: Resources,
     pub volume: Option<Volume>,
+    pub datasets: Vec<VolumeStatus>,
+}
+
+impl RunDemand {
+    /// Why a node can never mount what the run needs.
+    pub fn lasting_lack(&self, node: &str) -> Option<Lack> {
+        let is_elsewhere =
+            |status: &VolumeStatus| status.nodes.as_ref().is_some_and(|nodes| !nodes.iter().any(|name| name == node));
+
+        match self.volume.as_ref().map(|volume| &volume.status) {
+            Some(status) if status.missing => Some(Lack::Claim),
+            Some(status) if is_elsewhere(status) => Some(Lack::Volume),
+            _ => self.datasets.iter().any(|status| status.missing || is_elsewhere(status)).then_some(Lack::Dataset),
+        }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -23,12 +38,6 @@ pub(crate) struct Volume {
 }
 
 impl Volume {
-    pub fn lasting_lack(&self, node: &str) -> Option<Lack> {
-        let is_elsewhere = self.status.nodes.as_ref().is_some_and(|nodes| !nodes.iter().any(|name| name == node));
-
-        if self.status.missing { Some(Lack::Claim) } else { is_elsewhere.then_some(Lack::Volume) }
-    }
-
     /// Whether another run keeps it from a node at a time, for a run that would end at `ends`.
     pub fn is_taken(&self, node: &str, when: When, ends: Option<Timestamp>) -> bool {
         let excludes = |other: &str| self.status.single_pod || other != node;

@@ -50,7 +50,9 @@ impl World {
         let before = known.map(|known| created(&known.metadata));
         let has_same_quorum =
             known.is_some_and(|known| quorum::has_been_reached(known) == quorum::has_been_reached(&hat));
-        if known.is_some_and(|known| self.volume_of(known) != self.volume_of(&hat)) {
+        if known.is_some_and(|known| {
+            self.volume_of(known) != self.volume_of(&hat) || self.datasets_of(known).ne(self.datasets_of(&hat))
+        }) {
             self.work.add_unschedulable();
         }
         if !is_same {

@@ -158,6 +158,7 @@ fn scope_depends_on_namespaces_and_quorum() {
                 "kube-system",
                 "society-system",
                 "society-runs",
+                "society-store",
                 "society-builds",
                 "society-registry",
                 "society-peers",

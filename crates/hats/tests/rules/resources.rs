@@ -1,5 +1,6 @@
 //! What a node needs beside free devices: cores, memory, a Node of Kubernetes, the volume, and the right to give out its GPUs.
 
+use hatrack_api::batch::READY;
 use hatrack_api::hat_binding::Phase::{Active, Pending};
 use hatrack_hats::{Uid, placement};
 use serde_json::{Value, from_value, json};
@@ -67,6 +68,59 @@ fn a_run_keeps_its_memory_until_it_has_stopped_even_if_its_hat_changes() {
 
     after(&mut stage, 0);
     assert_eq!(stage.phase(&second), Active);
+}
+
+#[test]
+fn a_machine_with_a_full_disk_gets_no_run_until_it_has_room() {
+    let mut stage = rack_for_runs(1);
+    set_status(&mut stage, "gpu-1", "lacksDisk", json!(true));
+    let waiting = run(&mut stage, "ann", "small");
+    after(&mut stage, 0);
+    assert_eq!(stage.held(&waiting).unwrap().message, "0/1 nodes: 1 has too little free disk for runs");
+    assert_eq!(placement::never(&stage.world, &waiting, stage.now), None);
+
+    set_status(&mut stage, "gpu-1", "lacksDisk", json!(null));
+    after(&mut stage, 0);
+    assert_eq!(stage.phase(&waiting), Active);
+}
+
+/// A run of an array that takes all cards of a machine.
+fn submit(stage: &mut Stage, mut batch: Value, index: u32) -> Uid {
+    batch["member"] = json!({"name": "sweep", "id": "0", "index": index});
+    let run = json!({"image": "a", "size": "small", "command": ["a"], "keep": true, "batch": batch});
+
+    stage.ask_with("train", "ann", json!({"devices": [{"name": "gpu", "count": 4}], "run": run}))
+}
+
+#[test]
+fn a_run_that_waits_for_another_neither_holds_nor_reserves() {
+    for batch in [json!({"after": [{"name": "a", "id": "1"}]}), json!({"requeue": 1, "attempt": 1})] {
+        let mut stage = rack_for_runs(1);
+        let waiting = submit(&mut stage, batch, 0);
+        let other = run(&mut stage, "bob", "small");
+        after(&mut stage, 0);
+        assert_eq!([&waiting, &other].map(|uid| stage.phase(uid)), [Pending, Active]);
+        assert!(stage.status(&waiting).reservation.is_none());
+
+        stage.delete(&other);
+        after(&mut stage, 0);
+        assert_eq!(stage.phase(&waiting), Pending);
+
+        stage.change(&waiting, |binding| {
+            binding.metadata.annotations = Some([(READY.to_owned(), String::new())].into());
+        });
+        after(&mut stage, 0);
+        assert_eq!(stage.phase(&waiting), Active);
+    }
+}
+
+#[test]
+fn an_array_starts_in_the_order_of_its_indexes() {
+    let mut stage = rack_for_runs(1);
+    let runs = [2, 0, 1].map(|index| submit(&mut stage, json!({}), index));
+    after(&mut stage, 0);
+
+    assert_eq!(runs.each_ref().map(|uid| stage.phase(uid)), [Pending, Active, Pending]);
 }
 
 #[test]
@@ -184,6 +238,28 @@ fn a_run_goes_where_its_volume_can_be_mounted() {
     for (volume, node, message) in cases {
         assert_eq!(placed(volume), (node.to_owned(), message.to_owned()));
     }
+}
+
+#[test]
+fn a_run_goes_where_its_data_sets_can_be_mounted() {
+    let placed = |mut volume: Value| {
+        let mut stage = rack_for_runs(2);
+        let sizes = json!([{"name": "small", "cpu": 1, "memory": "1Gi"}]);
+        let datasets = json!([{"name": "a", "claim": "unknown"}, {"name": "b", "claim": "images"}]);
+        stage.hat("train", training(json!({"run": {"images": ["*"], "sizes": sizes, "datasets": datasets}})));
+
+        volume["claim"] = json!("images");
+        stage.world.observe_volume(from_value(volume.clone()).unwrap());
+        let uid = run(&mut stage, "ann", "small");
+        after(&mut stage, 0);
+
+        assert_eq!(json!(stage.world.hat("train").unwrap().status)["datasets"], json!([volume]));
+        stage.held(&uid).map_or_else(|| node_of(&stage, &uid), |held| held.message)
+    };
+
+    assert_eq!(placed(json!({})), "gpu-1");
+    assert_eq!(placed(json!({"nodes": ["gpu-2"]})), "gpu-2");
+    assert_eq!(placed(json!({"missing": true})), "0/2 nodes: 2 cannot mount a data set of the hat");
 }
 
 #[test]

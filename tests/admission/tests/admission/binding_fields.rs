@@ -104,7 +104,8 @@ async fn command_is_the_wearers_and_only_a_verdict_can_drop_it() {
         ("env", json!([{"name": "HATRACK_WEARER", "value": ""}]), "the hat sets"),
         ("output", json!("a/../../b"), "below the working folder"),
         ("output", json!("/etc"), "below the working folder"),
-        ("files", json!({"sha256": "0".repeat(64), "bytes": 1 << 30}), "spec.run.files.bytes"),
+        ("files", json!({"sha256": "0".repeat(64), "bytes": 0}), "spec.run.files.bytes"),
+        ("secrets", json!(["TOKEN"]), "need keep"),
     ] {
         let mut wrong = run();
         wrong[field] = value;
@@ -126,9 +127,19 @@ async fn run_needs_a_term_amounts_with_units_and_no_phones() {
         (run["build"], run[field]) = (json!(true), value);
         run
     };
+    let with = |field: &str, value: Value| {
+        let mut spec = limits("a", json!(8), "32Gi");
+        spec["run"][field] = value;
+        spec
+    };
     admin.create(&hat(&json!({}))).await.is_allowed();
     for (changes, words) in [
         (json!({"termSeconds": 0}), "needs termSeconds"),
+        (with("secrets", json!(["wearer-0"])), "belongs to one wearer"),
+        (with("imagePullSecrets", json!(["wearer-0"])), "belongs to one wearer"),
+        (with("volume", json!("hatrack-store")), "the files of all wearers"),
+        (with("datasets", json!([{"name": "a", "claim": "hatrack-store"}])), "the files of all wearers"),
+        (json!({"run": builds("secrets", json!(["a"]))}), "a build has no secrets"),
         (json!({"requirements": {"devices": [{"name": "some", "class": "phone"}]}}), "gets no phones"),
         (json!({"run": builds("volume", json!("data"))}), "a build has no volume"),
         (json!({"run": builds("startSeconds", json!(1)), "requirements": {}}), "a hat for builds has no requirements"),
@@ -138,6 +149,25 @@ async fn run_needs_a_term_amounts_with_units_and_no_phones() {
     ] {
         admin.create(&hat(&changes)).await.is_refused(422, words);
     }
+}
+
+#[tokio::test]
+async fn hat_lists_only_secrets_and_data_sets_that_its_author_could_mount() {
+    let plane = installed().await;
+    let (admin, designer) = (Caller::administrator(&plane).await, Caller::person(&plane).await);
+    designer.may_all("patch", "society.zeta.io", "hats").await;
+
+    let run = json!({"images": ["a"], "sizes": [{"name": "small", "cpu": 1, "memory": "1Gi"}], "secrets": ["team"]});
+    let hat = json!({"apiVersion": "society.zeta.io/v1alpha1", "kind": "Hat", "metadata": {"name": unique("hat")},
+        "spec": {"termSeconds": 60, "run": run}});
+    admin.create(&hat).await.is_allowed();
+
+    let datasets = json!([{"name": "a", "claim": "a"}]);
+    for added in [json!({"secrets": ["team", "a"]}), json!({"imagePullSecrets": ["a"]}), json!({"datasets": datasets})]
+    {
+        designer.merge(&hat, json!({"spec": {"run": added}})).await.is_forbidden("may create pods in society-runs");
+    }
+    designer.merge(&hat, json!({"spec": {"run": {"images": ["b"]}}})).await.is_allowed();
 }
 
 #[tokio::test]

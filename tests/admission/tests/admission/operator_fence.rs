@@ -160,7 +160,8 @@ async fn a_grant_adds_nothing_to_the_roles_of_people() {
 async fn no_grant_is_in_a_system_namespace() {
     let plane = installed().await;
     let [operator, _] = operators(&plane).await;
-    let optional = ["society-runs", "society-builds", "society-registry", "society-peers", "society-enrollment"];
+    let optional =
+        ["society-runs", "society-store", "society-builds", "society-registry", "society-peers", "society-enrollment"];
     for name in optional {
         let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}});
         // Another test may have created it.

@@ -128,7 +128,8 @@ async fn workload_controller_writes_only_its_own_objects() {
         json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": name, "namespace": namespace, "labels": labels},
             "spec": {"selector": {"matchLabels": {"a": "b"}}, "template": {"metadata": {"labels": {"a": "b"}}, "spec": pod}}})
     };
-    let optional = ["society-runs", "society-builds", "society-registry", "society-peers", "society-enrollment"];
+    let optional =
+        ["society-runs", "society-store", "society-builds", "society-registry", "society-peers", "society-enrollment"];
     for name in optional {
         let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}});
         // Another test may have created it.

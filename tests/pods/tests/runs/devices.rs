@@ -1,6 +1,5 @@
 //! A container has the devices of its hat, and nobody else gets them before it is dead.
 
-use hatrack_pods::runs::GPU;
 use nix::sys::signal::Signal;
 use serde_json::json;
 
@@ -11,7 +10,7 @@ const OPENS: &str = "sh -c 'for node in $(find /dev/nvidia* /dev/dri -type c -pe
     head -c1 $node >/dev/null && printf \"$node \"; done; echo; echo ${CUDA_VISIBLE_DEVICES-none} ${BY_TOOLKIT-no} $HATRACK_NODE'";
 
 pub async fn container_has_its_own_devices_and_no_others(lab: &mut Lab) {
-    let nvidia = format!("/dev/nvidia-uvm /dev/nvidia0 /dev/nvidiactl \n{GPU} yes node-1\n");
+    let nvidia = "/dev/nvidia-uvm /dev/nvidia0 /dev/nvidiactl \nnone yes node-1\n";
     for (hat, opened) in [
         ("gpus", format!("/dev/dri/renderD128 /dev/dri/renderD130 {nvidia}")),
         ("nvidia", format!("/dev/dri/renderD128 {nvidia}")),
@@ -59,7 +58,7 @@ pub async fn run_is_told_when_it_starts_or_that_it_never_does(lab: &mut Lab) {
     let next = next_wearer(lab).await;
     next.program.says("start of nvidia: about ").await;
     first.program.signal(Signal::SIGINT);
-    first.ends(&[130], "interrupted").await;
+    first.ends(&[143], "the hat was taken off").await;
     next.ends(&[0], "ended with 0").await;
 }
 

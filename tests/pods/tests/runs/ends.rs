@@ -103,4 +103,5 @@ pub async fn ended_job_is_kept_for_a_day(lab: &mut Lab) {
     has_ended("86397 seconds");
     let left = format!("kubectl get jobs,pods,roles,rolebindings,resourceclaims {objects} -o name");
     lab.until("admin", &left, str::is_empty).await;
+    lab.expect("ada", &format!("hatrack logs {name}"), 0, &["up\n", "ended with 143"]);
 }

@@ -79,7 +79,7 @@ pub async fn one_refusal_does_not_end_the_run(lab: &mut Lab) {
     link.cut().await;
     link.restore().unwrap();
     link.clear();
-    for part in ["/jobs/", "/log", "/pods/"] {
+    for part in ["/jobs/", "/portforward", "society-runs/pods/"] {
         link.answer(Matcher::path(part), no_role(), 1);
     }
     run.outlasts("the refusals", has_refused(&link, 3)).await;
@@ -87,25 +87,21 @@ pub async fn one_refusal_does_not_end_the_run(lab: &mut Lab) {
     assert_eq!(run.ends(&[0], "the command has ended").await, "up\n");
 }
 
-pub async fn results_are_fetched_again_while_the_pod_is_there(lab: &mut Lab) {
+pub async fn cut_copy_of_results_goes_on(lab: &mut Lab) {
     let link = lab.link("far");
-    let line = "plain --no-files --output model -- sh -c 'yes | head -c 3000000 >model'";
     link.hold_streams_after(1 << 20);
-    let run = lab.begin("far", line);
+    let run = lab.begin("far", "nvidia --no-files --output model -- sh -c 'yes | head -c 3000000 >model'");
     run.program.says("run: received").await;
+
+    // The devices are free before the copy is done.
+    lab.is_clean().await;
     link.cut().await;
-    run.program.says("trying again for up to an hour").await;
+    run.program.says("trying again").await;
     link.restore().unwrap();
+
     run.ends(&[0], "the command has ended").await;
     assert!(fs::read_to_string(lab.file("project/model")).unwrap() == "y\n".repeat(1_500_000));
     lab.admin("rm model");
-
-    link.answer(Matcher::path("/portforward"), Response::new(StatusCode::BAD_GATEWAY, ""), usize::MAX);
-    let run = lab.begin("far", line);
-    run.program.says("trying again for up to an hour").await;
-    lab.expect("ada", &format!("hatrack release {}", run.name), 0, &[]);
-    run.program.says("what was not copied of `model` before is lost").await;
-    run.ends(&[2], "without all its results").await;
 }
 
 pub async fn refused_role_does_not_keep_the_hat_on(lab: &mut Lab) {
@@ -146,6 +142,7 @@ pub async fn controller_can_be_killed_after_each_write(lab: &mut Lab) {
     assert!(lives >= 9, "{lives} writes");
     assert_eq!(lab.admin(&format!("kubectl get pods {objects} -o name")).lines().count(), 1);
     assert_eq!(lab.expect("ada", "hatrack logs once 2>/dev/null", 0, &[]), "up");
+    lab.expect("ada", "hatrack runs once", 0, &["Succeeded"]);
 }
 
 /// Otherwise `hatrack run` could report a failure, without output, for a short command that has succeeded.
@@ -227,5 +224,13 @@ pub async fn runs_end_without_the_api_server(lab: &mut Lab) {
 pub async fn reboot_ends_the_run(lab: &mut Lab) {
     let run = lab.up("ada", &format!("plain -- {WAITS}")).await;
     lab.cluster.crash_node().await.unwrap();
+    let name = run.name.clone();
     assert_eq!(run.ends(&[255], "its machine has restarted").await, "up\n");
+
+    lab.is_clean().await;
+    lab.until("ada", &format!("hatrack logs {name}"), |text| {
+        text.starts_with("up\n") && text.contains("may have a gap")
+    })
+    .await;
+    lab.stores_are_ready();
 }

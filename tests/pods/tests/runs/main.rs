@@ -7,6 +7,7 @@ mod devices;
 mod ends;
 mod faults;
 mod lab;
+mod results;
 mod streams;
 mod usage;
 
@@ -24,6 +25,12 @@ fn main() -> ExitCode {
         usage::each_wearer_has_a_folder_of_the_volume,
         usage::cosigners_sign_the_command,
         usage::wearer_and_controller_get_no_more_than_the_hat_grants,
+        results::local_files_are_kept_and_links_resolved,
+        results::typo_and_ctrl_c_cost_nothing,
+        results::sleeping_laptop_finds_its_results,
+        results::closed_terminal_leaves_the_run_alone,
+        results::stopped_command_has_not_succeeded_without_the_controller,
+        results::node_without_a_store_serves_them_from_the_pod,
         devices::container_has_its_own_devices_and_no_others,
         devices::run_waits_for_the_node_of_its_hat,
         devices::run_is_told_when_it_starts_or_that_it_never_does,
@@ -39,7 +46,7 @@ fn main() -> ExitCode {
         faults::dead_laptop_loses_its_hat,
         faults::connection_lost_for_a_minute_repeats_no_line,
         faults::one_refusal_does_not_end_the_run,
-        faults::results_are_fetched_again_while_the_pod_is_there,
+        faults::cut_copy_of_results_goes_on,
         faults::refused_role_does_not_keep_the_hat_on,
         faults::controller_can_be_killed_after_each_write,
         faults::slow_controller_names_the_pod_before_the_end,

@@ -23,7 +23,7 @@ pub async fn files_go_there_and_results_come_back(lab: &mut Lab) {
     );
     let line = "hatrack run plain --output out -e 'A=$(HATRACK_HAT) $$' -- sh job.sh '$(HATRACK_HAT)'";
     let listed = "hello\n.gitignore\nblob\nin.txt\njob.sh\n$(HATRACK_HAT)\n$(HATRACK_HAT) $$\n";
-    let words = ["4 files", "`--include` them: data/", listed, r#""managedFields":[1]"#, "oh\n", "left out: link"];
+    let words = ["4 files", "`--include` them: data/", listed, r#""managedFields":[1]"#, "oh\n", "left out: out/link"];
     let output = lab.expect("ada", line, 3, &words);
     assert!(output.lines().last().unwrap().ends_with(": the command has ended"));
     lab.admin("cmp blob out/sub/blob && test ! -L out/link && rm -r out blob");
@@ -162,17 +162,24 @@ pub async fn wearer_and_controller_get_no_more_than_the_hat_grants(lab: &mut Lab
     lab.until("ada", "hatrack bindings", |text| text.contains("does not allow the image")).await;
     lab.expect("ada", &format!("hatrack release {}-b; hatrack wear plain --name bare", run.name), 0, &[]);
     lab.expect("controller", "kubectl delete hatbinding bare", 1, &["only bindings with spec.run"]);
+    lab.expect("controller", "kubectl annotate hatbinding bare a=b", 1, &["only bindings with spec.run"]);
+    lab.expect("controller", &format!("kubectl annotate hatbinding {} a=b", run.name), 1, &["may only annotate"]);
     for right in [
         "create jobs",
         "create pods -n society-runs",
-        "create pods --subresource exec -n society-runs",
-        "patch hatbindings",
+        "create pods --subresource exec",
+        "get secrets -n society-system",
     ] {
         lab.expect("controller", &format!("kubectl auth can-i {right}"), 1, &["no"]);
     }
     lab.expect("admin", "kubectl auth can-i create jobs -n society-runs --as society:operator", 1, &["no"]);
     for (spec, words) in [
         (json!({"resourceClaims": [{"name": "hat", "resourceClaimName": "run-a"}]}), "may use its claim"),
+        (
+            json!({"volumes": [{"name": "s", "persistentVolumeClaim": {"claimName": "hatrack-store"}}],
+                "containers": [{"name": "a", "image": "a", "volumeMounts": [{"name": "s", "mountPath": "/s", "subPath": "wearers"}]}]}),
+            "only the folders of its own run",
+        ),
         (json!({"runtimeClassName": "other"}), "no runtime class"),
     ] {
         lab.apply(&json!({"apiVersion": "node.k8s.io/v1", "kind": "RuntimeClass", "metadata": {"name": "other"}, "handler": "other"}));

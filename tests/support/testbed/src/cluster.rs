@@ -1,37 +1,31 @@
-//! A cluster that runs pods: a private control plane, and one node in namespaces of this machine.
+//! A cluster that runs pods: a private control plane, and one or two nodes in namespaces of this machine.
 
 mod configuration;
 mod downloads;
 mod image;
 mod namespaces;
+mod node;
 mod output;
 mod relay;
 
 use std::ffi::OsStr;
-use std::fs::{self, File};
 use std::net::SocketAddr;
 use std::ops::Deref;
 use std::path::PathBuf;
-use std::process::{Child, Command};
+use std::process::Command;
 use std::time::Duration;
 
-use k8s_openapi::api::core::v1::{Node, ServiceAccount};
-use kube::Api;
-
-use self::configuration::{API_SERVICE, FOLDER, NODE_ADDRESS, SANDBOX_IMAGE};
+use self::configuration::{API_SERVICE, FOLDER, SANDBOX_IMAGE};
 pub use self::downloads::Downloads;
 pub use self::image::Image;
 use self::namespaces::Namespaces;
-use self::output::output;
+pub use self::node::Node;
 use self::relay::Relay;
-use crate::authority::{Authority, Identity};
+use crate::authority::Authority;
 use crate::control_plane::{ControlPlane, PrivateControlPlane, blocking};
 use crate::error::{Error, Result};
 use crate::servers::Options;
-use crate::{kube_scheduler, kubeconfig, logs, unique};
-
-/// A node that is not ready after this long does not come any more. It takes seconds on an idle machine.
-const START_TIMEOUT: Duration = Duration::from_mins(5);
+use crate::{kube_scheduler, logs};
 
 const DAY: Duration = Duration::from_hours(24);
 
@@ -42,8 +36,8 @@ const DAY: Duration = Duration::from_hours(24);
 /// The node ends with this value or with this process, and leaves no process, mount or cgroup behind.
 pub struct Cluster {
     // Fields are dropped in this order.
-    node: Namespaces,
-    daemons: Daemons,
+    second: Option<Node>,
+    first: Node,
     _relay: Relay,
     plane: PrivateControlPlane,
 }
@@ -76,11 +70,9 @@ impl Cluster {
     /// When a program is missing or does not start; the end of the logs is in the message.
     pub async fn start(mut options: Options) -> Result<Self> {
         let (downloads, scheduler) = blocking(|| Ok((Downloads::find()?, kube_scheduler()?))).await?;
-        let (busybox, path) = (downloads.busybox(), downloads.search_path());
-        let addresses = [NODE_ADDRESS, *API_SERVICE.ip()].map(|address| address.to_string());
-        let node = blocking(move || Namespaces::start(Self::NODE, &busybox, &addresses, path)).await?;
-        let relay = Relay::new(&node.network())?;
-        options.apiserver_flags.splice(..0, open_to_api_server(&node, &relay)?);
+        let mut first = Node::create(1, &downloads).await?;
+        let relay = Relay::new(&first.namespaces.network())?;
+        options.apiserver_flags.splice(..0, open_to_api_server(&first.namespaces, &relay)?);
         options.apiserver_flags.insert(0, "--allow-privileged".to_owned());
         // The default folder for plugins is in /usr, and would be created.
         options
@@ -89,142 +81,62 @@ impl Cluster {
         let plane = ControlPlane::private(options).await?;
         relay.forward(API_SERVICE.into(), address(&plane)?)?;
 
-        let mut cluster = Self { node, daemons: Daemons::default(), _relay: relay, plane };
-        let kubeconfig =
-            cluster.kubeconfig("scheduler", &cluster.client_certificate("system:kube-scheduler", &[], DAY)?)?;
-        let flags = [&kubeconfig, "--leader-elect=false", "--secure-port=0"];
-        cluster.spawn("kube-scheduler", cluster.command(scheduler).args(flags))?;
-        cluster.start_containerd(&downloads).await?;
-        cluster.start_kubelet().await?;
-        Ok(cluster)
+        let identity = plane.client_certificate("system:kube-scheduler", &[], DAY)?;
+        let flags = [&first.kubeconfig("scheduler", &identity)?, "--leader-elect=false", "--secure-port=0"];
+        first.spawn(&plane, "kube-scheduler", first.command(scheduler).args(flags))?;
+        first.start(&plane, &downloads).await?;
+        Ok(Self { second: None, first, _relay: relay, plane })
     }
 
-    /// Puts an image on the node.
+    /// Adds a second node, `node-2`. Its pods reach those of the first, and all that these reach.
+    pub async fn add_node(&mut self) -> Result<&Node> {
+        let downloads = blocking(Downloads::find).await?;
+        let mut node = Node::create(2, &downloads).await?;
+
+        node.connect_to(&self.first)?;
+        node.start(&self.plane, &downloads).await?;
+        Ok(self.second.insert(node))
+    }
+
+    /// The first node, and the second if there is one.
+    pub fn nodes(&self) -> impl Iterator<Item = &Node> {
+        std::iter::once(&self.first).chain(&self.second)
+    }
+
+    /// Puts an image on each node.
     pub async fn import(&self, image: Image) -> Result<()> {
-        let archive = format!("/run/tmp/{}.tar", unique("image"));
-        let mut import = self.command("ctr");
-        import.args(["--namespace=k8s.io", "images", "import", &archive]);
-        let archive = self.path(&archive);
-        blocking(move || {
-            image.save(&archive)?;
-            output(&mut import)?;
-            fs::remove_file(&archive).map_err(Error::file("remove", &archive))
-        })
-        .await
+        for node in self.nodes() {
+            node.import(image.clone()).await?;
+        }
+        Ok(())
     }
 
     /// Lets the node pull from a registry without TLS.
     pub fn pull_by_http(&self, registry: &str) -> Result<()> {
-        self.node
+        self.first
+            .namespaces
             .write(&format!("{FOLDER}/registries/{registry}/hosts.toml"), &format!("server = \"http://{registry}\"\n"))
     }
 
-    /// A command that runs on the node, as root and with an empty environment. It sees the files of the host, except that `/run`,
+    /// A command that runs on the first node, as root and with an empty environment. It sees the files of the host, except that `/run`,
     /// `/var/lib` and `/var/log` are the node's own and the root file system is read-only. Of all signals, it gets only SIGKILL.
     pub fn command(&self, program: impl AsRef<OsStr>) -> Command {
-        self.node.command(program)
+        self.first.command(program)
     }
 
-    /// Where the test finds a file or socket of the node, such as `/run/cdi` or `/var/lib/kubelet/plugins_registry`.
+    /// Where the test finds a file or socket of the first node, such as `/run/cdi` or `/var/lib/kubelet/plugins_registry`.
     pub fn path(&self, on_node: &str) -> PathBuf {
-        self.node.path(on_node)
+        self.first.path(on_node)
     }
 
-    /// Does to kubelet, containerd and all containers what a reboot does: they die at once, and start again without their files in `/run`.
+    /// Does to the first node what a reboot does: kubelet, containerd and all containers die at once, and start again without their files in `/run`.
     pub async fn crash_node(&mut self) -> Result<()> {
-        const CRASH: &str = "kill -9 $(pidof kubelet containerd); kill -9 $(pidof containerd-shim-runc-v2) \
-            $(grep -ls kubepods /proc/[0-9]*/cgroup | cut -d/ -f3); \
-            while pidof kubelet containerd; do sleep 0.1; done; \
-            grep -o ' /run/containerd/[^ ]*' /proc/mounts | xargs -r umount -l; rm -rf /run/containerd";
-        output(self.command("sh").args(["-c", CRASH]))?;
-        drop(Daemons(self.daemons.0.extract_if(.., |(name, _)| *name != "kube-scheduler").collect()));
-        self.spawn_containerd().await?;
-        self.start_kubelet().await
+        self.first.crash(&self.plane).await
     }
 
     /// The last lines of the log of each server. The whole logs are in [`ControlPlane::folder`].
     pub fn logs(&self) -> String {
         logs::tails(self.folder())
-    }
-
-    async fn start_containerd(&mut self, downloads: &Downloads) -> Result<()> {
-        let config = format!("{FOLDER}/containerd.toml");
-        self.node.write(&config, &configuration::containerd(downloads))?;
-        self.node.write(&format!("{FOLDER}/cni/pods.conflist"), &configuration::cni().to_string())?;
-        self.spawn_containerd().await?;
-        self.import(Image::busybox(Self::BUSYBOX, downloads)?).await
-    }
-
-    async fn spawn_containerd(&mut self) -> Result<()> {
-        self.spawn("containerd", self.command("containerd").arg(format!("--config={FOLDER}/containerd.toml")))?;
-        let socket = self.path("/run/containerd/containerd.sock");
-        self.eventually("the socket of containerd", || std::future::ready(socket.exists())).await
-    }
-
-    async fn start_kubelet(&mut self) -> Result<()> {
-        let config = format!("{FOLDER}/kubelet.json");
-        self.node.write(&config, &configuration::kubelet().to_string())?;
-        let identity = self.client_certificate(&format!("system:node:{}", Self::NODE), &["system:nodes"], DAY)?;
-        let flags =
-            [self.kubeconfig("kubelet", &identity)?, format!("--config={config}"), format!("--node-ip={NODE_ADDRESS}")];
-        self.spawn("kubelet", self.command("kubelet").args(flags))?;
-
-        let admin = self.admin().await?;
-        let (nodes, accounts) = (Api::<Node>::all(admin.clone()), Api::<ServiceAccount>::namespaced(admin, "default"));
-        // A node is created with the taint `not-ready`, which a controller removes.
-        let is_ready = |node: Node| node.spec.is_some_and(|spec| spec.taints.is_none_or(|taints| taints.is_empty()));
-        self.eventually("a ready node", || async { nodes.get(Self::NODE).await.is_ok_and(is_ready) }).await?;
-        self.eventually("the default service account", || async { accounts.get("default").await.is_ok() }).await
-    }
-
-    /// Writes a kubeconfig for a program on the node, and returns its flag.
-    fn kubeconfig(&self, name: &str, identity: &Identity) -> Result<String> {
-        let file = format!("{FOLDER}/{name}.kubeconfig");
-        self.node.write(&file, &kubeconfig::document(&format!("https://{API_SERVICE}"), identity).to_string())?;
-        Ok(format!("--kubeconfig={file}"))
-    }
-
-    fn spawn(&mut self, name: &'static str, command: &mut Command) -> Result<()> {
-        let path = self.folder().join(format!("{name}.log"));
-        let log = File::create(&path).map_err(Error::file("create", &path))?;
-        command.stdout(log.try_clone().map_err(Error::file("open", &path))?).stderr(log);
-        self.daemons.0.push((name, command.spawn().map_err(|source| Error::Start { program: name.into(), source })?));
-        Ok(())
-    }
-
-    /// Polls `check`, and fails early when a program of the node has ended.
-    async fn eventually<F: Future<Output = bool>>(&mut self, awaited: &str, check: impl Fn() -> F) -> Result<()> {
-        let polled = async {
-            while !check().await {
-                if let Some(ended) = self.daemons.ended() {
-                    return Err(ended);
-                }
-                tokio::time::sleep(Duration::from_millis(200)).await;
-            }
-            Ok(())
-        };
-        let result = tokio::time::timeout(START_TIMEOUT, polled).await;
-        let result = result.unwrap_or_else(|_| Err(format!("waited {START_TIMEOUT:?} for {awaited}")));
-        result.map_err(|reason| Error::NotReady { reason, logs: self.logs() })
-    }
-}
-
-/// The programs on the node. They die with it, and are only reaped here.
-#[derive(Default)]
-struct Daemons(Vec<(&'static str, Child)>);
-
-impl Daemons {
-    fn ended(&mut self) -> Option<String> {
-        self.0.iter_mut().find_map(|(name, child)| Some(format!("{name} ended with {}", child.try_wait().ok()??)))
-    }
-}
-
-impl Drop for Daemons {
-    fn drop(&mut self) {
-        for (_, child) in &mut self.0 {
-            _ = child.kill();
-            _ = child.wait();
-        }
     }
 }
 

@@ -51,7 +51,7 @@ pub use binaries::{Binaries, kube_scheduler, kubectl};
 pub use bootstrap::BootstrapToken;
 pub use built::program;
 pub use cache::{cache_folder, cached};
-pub use cluster::{Cluster, Downloads, Image};
+pub use cluster::{Cluster, Downloads, Image, Node};
 pub use control_plane::{Backup, ControlPlane, PrivateControlPlane};
 pub use error::{Error, Result};
 pub use fault_proxy::{FaultProxy, Matcher, Recorded, Response};

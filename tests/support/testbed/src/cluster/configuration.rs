@@ -7,17 +7,22 @@ use serde_json::{Value, json};
 
 use super::downloads::Downloads;
 
-pub(super) const NODE_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 1, 0, 1);
-
 /// The Service `kubernetes`: the first address of the API server's `--service-cluster-ip-range`.
 pub(super) const API_SERVICE: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::new(10, 0, 0, 1), 443);
-
-const POD_NETWORK: &str = "10.2.0.0/24";
 
 pub(super) const SANDBOX_IMAGE: &str = "localhost/busybox:testbed";
 
 /// The node's folder for configuration.
 pub(super) const FOLDER: &str = "/run/testbed";
+
+/// Nodes are numbered from 1.
+pub(super) fn node_address(number: u8) -> Ipv4Addr {
+    Ipv4Addr::new(10, 1, 0, number)
+}
+
+pub(super) fn pod_network(number: u8) -> String {
+    format!("10.2.{}.0/24", number - 1)
+}
 
 /// The API server reaches nodes, pods and Services through this socket.
 pub(super) fn egress(socket: &Path) -> Value {
@@ -53,9 +58,9 @@ cni = {{ bin_dir = {plugins}, conf_dir = "{FOLDER}/cni" }}
     )
 }
 
-/// The node is the gateway of its pods, and has no route to anywhere else.
-pub(super) fn cni() -> Value {
-    let addresses = json!({"type": "host-local", "subnet": POD_NETWORK, "routes": [{"dst": "0.0.0.0/0"}]});
+/// The node is the gateway of its pods, and has no route to anywhere but the other node.
+pub(super) fn cni(number: u8) -> Value {
+    let addresses = json!({"type": "host-local", "subnet": pod_network(number), "routes": [{"dst": "0.0.0.0/0"}]});
     json!({
         "cniVersion": "1.0.0",
         "name": "pods",
@@ -79,7 +84,7 @@ pub(super) fn kubelet() -> Value {
         "hairpinMode": "none",
         "volumePluginDir": "/var/lib/kubelet/volume-plugins",
         "resolvConf": "",
-        "clusterDNS": [NODE_ADDRESS],
+        "clusterDNS": [node_address(1)],
         "clusterDomain": "cluster.local",
         // A full disk or memory of the host evicts no pod and deletes no image.
         "evictionHard": {"memory.available": "0%", "nodefs.available": "0%", "imagefs.available": "0%"},

@@ -20,7 +20,7 @@ pub(super) struct Namespaces {
     /// The node ends when its standard input is closed.
     keeper: Child,
     /// The first process of the node.
-    init: String,
+    pub(super) init: String,
     path: String,
 }
 

@@ -1,0 +1,156 @@
+//! Shows the log of a run that has a record. It follows the run through its attempts, from node to node.
+
+use std::time::Duration;
+
+use anyhow::Context;
+use hatrack_store::record::{Record, State};
+use tokio::time::{Instant, sleep};
+
+use crate::args::Logs;
+use crate::clock;
+use crate::cluster::Cluster;
+use crate::cluster::kubernetes::{self, Kubernetes};
+use crate::commands::run::job::Conclusion;
+use crate::errors::{self, CommandError};
+use crate::exit::Exit;
+use crate::output::{self, Printer, style};
+use crate::runs::Stores;
+use crate::runs::log::Cursor;
+use crate::view::{bindings, records};
+
+/// Limits of the time between two looks at a run that is not running. It grows with the wait.
+const POLL: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(5));
+
+/// How long to try for the log of a run that has ended.
+const LAST_ATTEMPTS: Duration = Duration::from_secs(20);
+
+/// `None` if no store has the log, although the run has started.
+pub async fn show(
+    cluster: &Cluster,
+    kubernetes: &Kubernetes,
+    record: Record,
+    options: &Logs,
+    printer: &Printer,
+) -> anyhow::Result<Option<Exit>> {
+    let mut reader = Reader {
+        cluster,
+        kubernetes,
+        stores: Stores::new(kubernetes),
+        record,
+        cursor: Cursor::new(options.tail),
+        printer,
+    };
+
+    if options.follow {
+        reader.follow().await?;
+    } else if reader.has_log() {
+        reader.read(false).await??;
+    }
+
+    let record = &reader.record;
+    if record.started_at.is_some() && !reader.has_log() {
+        return Ok(None);
+    }
+    if let Some(gap) = &record.log_gap {
+        printer.note(&format!("the log may have a gap: {gap}"));
+    }
+
+    if record.state.is_ended() {
+        let details = records::time(record, clock::now()).map(|time| format!(" after {time}")).unwrap_or_default();
+        let exit =
+            Conclusion { code: record.exit_code, details, cause: record.cause.as_deref() }.print("", false, printer);
+        Ok(Some(if options.follow { exit } else { Exit::Success }))
+    } else if reader.has_log() {
+        printer.hint("the command has not ended yet: `--follow` shows the rest");
+        Ok(Some(Exit::Success))
+    } else {
+        printer.no(&format!("{} has not started: {}", record.name, reader.why().await));
+        Ok(Some(Exit::No))
+    }
+}
+
+struct Reader<'a> {
+    cluster: &'a Cluster,
+    kubernetes: &'a Kubernetes,
+    stores: Stores<'a>,
+    record: Record,
+    cursor: Cursor,
+    printer: &'a Printer,
+}
+
+impl Reader<'_> {
+    fn has_log(&self) -> bool {
+        self.record.is_kept && !self.record.terminal
+    }
+
+    /// Returns whether the command still runs. After the inner error, another attempt is possible.
+    async fn read(&mut self, wait: bool) -> anyhow::Result<anyhow::Result<bool>> {
+        let kept = match self.stores.holder(&self.record).await {
+            Err(error) if error.downcast_ref().is_some_and(kubernetes::Error::is_transient) => return Ok(Err(error)),
+            kept => kept?,
+        };
+        let relay = async |output: &[u8]| output::relay(tokio::io::stdout(), output).await;
+        let failed = || format!("failed to read the log on {}", kept.node);
+
+        match self.cursor.show(&kept, wait, relay).await? {
+            Err(error) if !error.is_transient() => Err(error).with_context(failed),
+            shown => Ok(shown.with_context(failed)),
+        }
+    }
+
+    /// Until the run has ended, or has started without a store.
+    async fn follow(&mut self) -> anyhow::Result<()> {
+        let mut told = String::new();
+        let mut idle_since = Instant::now();
+        let mut give_up = None;
+
+        loop {
+            let is_ended = self.record.state.is_ended();
+            if !self.has_log() && (is_ended || self.record.started_at.is_some()) {
+                return Ok(());
+            }
+
+            let news = match if self.has_log() { self.read(!is_ended).await? } else { Ok(false) } {
+                Ok(_) if is_ended => return Ok(()),
+                Ok(true) => {
+                    idle_since = Instant::now();
+                    continue;
+                }
+                Ok(false) if self.record.state == State::Running => String::new(),
+                Ok(false) => format!("waiting: {}", self.why().await),
+                Err(error) if is_ended && *give_up.get_or_insert(Instant::now() + LAST_ATTEMPTS) < Instant::now() => {
+                    return Err(error);
+                }
+                Err(error) => format!("{}; trying again", errors::text(&error)),
+            };
+            if !news.is_empty() && news != told {
+                self.printer.labelled(style::HINT, "logs:", &news);
+                told = news;
+            }
+
+            sleep((idle_since.elapsed() / 20).clamp(POLL.0, POLL.1)).await;
+            self.refresh().await?;
+        }
+    }
+
+    async fn refresh(&mut self) -> anyhow::Result<()> {
+        match self.kubernetes.run_record(&self.record.id).await {
+            Err(error) if error.is_transient() => {}
+            found => self.record = found?.ok_or_else(|| CommandError::failed("the run was removed"))?,
+        }
+        Ok(())
+    }
+
+    /// Why the command is not running.
+    async fn why(&self) -> String {
+        let Record { state, binding, namespace, cause, .. } = &self.record;
+        let request = match binding.as_ref().filter(|_| *state == State::Queued) {
+            Some(binding) => self.cluster.binding(namespace, &binding.name).await.ok().flatten(),
+            None => None,
+        };
+
+        let parts = cause.clone().into_iter().chain(request.map(|binding| bindings::why(&binding, clock::now())));
+        let parts: Vec<String> = parts.filter(|part| !part.is_empty()).collect();
+        if parts.is_empty() { "it is about to start".to_owned() } else { parts.join("; ") }
+    }
+}

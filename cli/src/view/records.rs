@@ -1,0 +1,262 @@
+//! Formats the records of runs.
+
+use std::collections::{BTreeMap, HashMap};
+
+use anstyle::Style;
+use hatrack_api::HatBinding;
+use hatrack_store::record::{Record, State};
+use jiff::tz::TimeZone;
+use jiff::{SignedDuration, Timestamp};
+use serde::Serialize;
+
+use super::table::{Cell, Column, Table};
+use super::{age, bindings, wearer};
+use crate::forecast::start::{Start, Starts};
+use crate::output::style;
+
+/// The longest time between two runs of an array that is being submitted.
+const SUBMISSION: SignedDuration = SignedDuration::from_mins(2);
+
+/// The form for programs.
+#[derive(Serialize)]
+pub struct Document<'a> {
+    schema: &'static str,
+    runs: Vec<Entry<'a>>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Entry<'a> {
+    id: &'a str,
+    name: &'a str,
+    namespace: &'a str,
+    hat: &'a str,
+    wearer: &'a str,
+    array: Option<&'a str>,
+    array_id: Option<&'a str>,
+    index: Option<u32>,
+    state: State,
+    exit_code: Option<i32>,
+    cause: Option<&'a str>,
+    node: Option<&'a str>,
+    attempt: u32,
+    submitted_at: Timestamp,
+    started_at: Option<Timestamp>,
+    ended_at: Option<Timestamp>,
+    expires_at: Option<Timestamp>,
+    log_gap: Option<&'a str>,
+}
+
+pub fn entry(record: &Record) -> Entry<'_> {
+    Entry {
+        id: record.id.as_str(),
+        name: &record.name,
+        namespace: &record.namespace,
+        hat: &record.hat,
+        wearer: &record.wearer,
+        array: record.member.index.map(|_| record.member.name.as_str()),
+        array_id: record.member.index.map(|_| record.member.id.as_str()),
+        index: record.member.index,
+        state: record.state,
+        exit_code: record.exit_code,
+        cause: record.cause.as_deref(),
+        node: record.node.as_deref(),
+        attempt: record.attempt,
+        submitted_at: record.submitted_at,
+        started_at: record.started_at,
+        ended_at: record.ended_at,
+        expires_at: expiry(record),
+        log_gap: record.log_gap.as_deref(),
+    }
+}
+
+pub fn document(records: &[Record]) -> Document<'_> {
+    Document { schema: "hatrack.runs/v1", runs: records.iter().map(entry).collect() }
+}
+
+fn expiry(record: &Record) -> Option<Timestamp> {
+    record.expires_at().filter(|_| record.is_kept)
+}
+
+const fn style_of(state: State) -> Style {
+    match state {
+        State::Running | State::Succeeded => style::SUCCESS,
+        State::Queued | State::Starting => style::WARNING,
+        State::Failed | State::TimedOut | State::Interrupted => style::ERROR,
+        State::Cancelled => style::DIM,
+    }
+}
+
+/// How long a run has run, in all its attempts.
+pub fn time(record: &Record, now: Timestamp) -> Option<String> {
+    let present = record.started_at?.duration_until(now).as_secs().max(0);
+    let seconds = record.seconds + if record.state == State::Running { present } else { 0 };
+
+    Some(age::between(Timestamp::UNIX_EPOCH, Timestamp::from_second(seconds).ok()?))
+}
+
+/// `Failed with 3: the command has ended`.
+pub fn outcome(record: &Record) -> String {
+    let code = record.exit_code.map(|code| format!(" with {code}")).unwrap_or_default();
+    let cause = record.cause.as_ref().map(|cause| format!(": {cause}")).unwrap_or_default();
+
+    format!("{}{code}{cause}", record.state)
+}
+
+/// `30 Queued, 3 Running, 7 Succeeded`.
+fn counts<'a>(records: impl IntoIterator<Item = &'a Record>) -> String {
+    let mut counts: BTreeMap<State, usize> = BTreeMap::new();
+    for record in records {
+        *counts.entry(record.state).or_default() += 1;
+    }
+
+    counts.iter().map(|(state, count)| format!("{count} {state}")).collect::<Vec<_>>().join(", ")
+}
+
+pub fn summary(records: &[Record]) -> String {
+    match records.len() {
+        0 => "no runs".to_owned(),
+        count => format!("{count} run{}: {}", if count == 1 { "" } else { "s" }, counts(records)),
+    }
+}
+
+/// Says so if these runs of an array are not all of it, and the others are no longer being submitted.
+pub fn gap<'a>(array: impl IntoIterator<Item = &'a Record>, now: Timestamp) -> Option<String> {
+    let array: Vec<&Record> = array.into_iter().collect();
+    let last = array.iter().max_by_key(|record| record.submitted_at)?;
+    let count = last.member.count.filter(|count| *count as usize > array.len())?;
+
+    // The first run stays queued until its files have arrived, and the others follow then.
+    let is_sending = array.len() == 1 && last.state == State::Queued;
+    (now.duration_since(last.submitted_at) > SUBMISSION && !is_sending).then(|| {
+        let lacking = count as usize - array.len();
+        format!("{lacking} of its {count} runs were never submitted, or were removed")
+    })
+}
+
+pub struct Listing<'a> {
+    /// They tell why a run waits.
+    pub bindings: &'a [HatBinding],
+    pub starts: &'a Starts,
+    /// Whether an array is one row.
+    pub folds: bool,
+    pub wide: bool,
+    pub now: Timestamp,
+}
+
+impl Listing<'_> {
+    pub fn table(&self, records: &[Record]) -> Table {
+        let mut table = Table::new([
+            Column::text("NAME"),
+            Column::text("WEARER").cut_to(12).spare(4),
+            Column::text("HAT").spare(5),
+            Column::text("STATE"),
+            Column::number("EXIT"),
+            Column::text("NODE").spare(2),
+            Column::number("TIME").spare(1),
+            Column::text("SUBMITTED").spare(3),
+            Column::text("STARTS"),
+            Column::text("EXPIRES"),
+            Column::text("ID"),
+            Column::text("WHY").cut_to(24).free(),
+        ]);
+        let by_uid =
+            self.bindings.iter().filter_map(|binding| Some((binding.metadata.uid.as_deref()?, binding))).collect();
+        let has_others = records.iter().any(|record| record.wearer != records[0].wearer);
+
+        for row in self.rows(records) {
+            let first = row[0];
+            let is_array = self.folds && first.member.index.is_some();
+            let one = Some(first).filter(|_| !is_array);
+            let waiting =
+                row.iter().find(|record| record.state == State::Queued).and_then(|record| request_of(record, &by_uid));
+            let state = one.map_or_else(
+                || Cell::plain(counts(row.iter().copied())),
+                |it| Cell::new(it.state.to_string(), style_of(it.state)),
+            );
+
+            table.row([
+                Cell::plain(if is_array { &first.member.name } else { &first.name }),
+                Cell::optional((has_others || self.wide).then(|| wearer::short(&first.wearer))),
+                Cell::plain(&first.hat),
+                state,
+                Cell::optional(one.and_then(|record| record.exit_code).map(|code| code.to_string())),
+                Cell::optional(one.and_then(|record| record.node.as_ref())),
+                Cell::optional(one.and_then(|record| time(record, self.now))),
+                Cell::plain(age::ago(first.submitted_at, self.now)),
+                Cell::optional(waiting.and_then(|binding| self.start(binding))),
+                Cell::optional(row.iter().filter_map(|record| expiry(record)).min().map(|time| self.expires(time))),
+                Cell::optional(self.wide.then(|| if is_array { first.member.id.as_str() } else { first.id.as_str() })),
+                Cell::plain(self.why(&row, is_array, waiting)),
+            ]);
+        }
+        table
+    }
+
+    fn rows<'r>(&self, records: &'r [Record]) -> Vec<Vec<&'r Record>> {
+        let mut rows: Vec<Vec<&Record>> = Vec::new();
+        let mut positions = HashMap::new();
+
+        for record in records {
+            let key = (&record.wearer, if self.folds { record.member.id.as_str() } else { record.id.as_str() });
+            let position = *positions.entry(key).or_insert(rows.len());
+            rows.resize_with(rows.len().max(position + 1), Vec::new);
+            rows[position].push(record);
+        }
+        rows
+    }
+
+    fn start(&self, binding: &HatBinding) -> Option<String> {
+        let start = self.starts.get(binding.metadata.uid.as_ref()?).filter(|start| **start != Start::Now)?;
+
+        Some(start.short(self.now, &TimeZone::system()))
+    }
+
+    fn expires(&self, time: Timestamp) -> String {
+        if time <= self.now { "expired".to_owned() } else { format!("in {}", age::between(self.now, time)) }
+    }
+
+    fn why(&self, row: &[&Record], is_array: bool, waiting: Option<&HatBinding>) -> String {
+        let first = row[0];
+        let waits = waiting.map(|binding| bindings::why(binding, self.now));
+
+        let parts = if is_array {
+            let count = first.member.count.filter(|count| *count as usize > row.len());
+            let failed = row.iter().find(|record| record.state.is_ended() && record.state != State::Succeeded);
+            [
+                gap(row.iter().copied(), self.now)
+                    .or(count.map(|count| format!("{} of its {count} runs so far", row.len()))),
+                failed.map(|record| format!("{}: {}", record.name, outcome(record))),
+                waits,
+            ]
+        } else {
+            let attempt =
+                (first.attempt > 0).then(|| format!("attempt {} of {}", first.attempt + 1, first.requeue + 1));
+            [attempt, first.cause.clone().filter(|_| first.state != State::Succeeded), waits]
+        };
+        parts.into_iter().flatten().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("; ")
+    }
+}
+
+fn request_of<'a>(record: &Record, by_uid: &HashMap<&str, &'a HatBinding>) -> Option<&'a HatBinding> {
+    by_uid.get(record.binding.as_ref()?.uid.as_str()).copied()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn an_array_has_a_gap_once_nothing_more_is_submitted() {
+        let member = json!({"name": "a", "id": "0", "index": 0, "count": 3});
+        let record = json!({"id": "0".repeat(32), "name": "a", "namespace": "a", "hat": "a", "wearer": "a", "member": member,
+            "keepDays": 7, "state": "Queued", "submittedAt": Timestamp::UNIX_EPOCH});
+        let record: Record = from_value(record).unwrap();
+        let after = |runs, seconds| gap(vec![&record; runs], Timestamp::from_second(seconds).unwrap());
+
+        assert_eq!(after(2, 600).unwrap(), "1 of its 3 runs were never submitted, or were removed");
+        assert_eq!([after(2, 60), after(1, 600), after(3, 600)], [None, None, None]);
+    }
+}

@@ -1,0 +1,39 @@
+//! `hatrack submit` on two real kubelets. The tests share one cluster, and each leaves it without a binding or a running pod.
+
+#![allow(clippy::panic, clippy::unwrap_used, reason = "a helper of a test fails the test")]
+
+mod access;
+mod disk;
+mod failures;
+mod lab;
+mod training;
+mod usage;
+
+use std::process::ExitCode;
+
+use hatrack_pods::{tests, trials};
+use hatrack_testbed::Cluster;
+
+fn main() -> ExitCode {
+    let tests = tests![
+        usage::array_takes_its_turns_without_the_laptop,
+        usage::log_is_whole,
+        usage::run_waits_for_the_success_of_another,
+        usage::run_is_queued_again_after_its_term_and_after_a_drain,
+        usage::older_local_copy_does_not_replace_the_files_of_from,
+        usage::release_gives_all_processes_time_to_save,
+        usage::container_has_what_its_hat_lists,
+        access::wearer_reads_only_its_own,
+        access::cosigners_sign_each_part,
+        failures::late_controller_finds_the_outcome,
+        failures::revocation_memory_and_a_deleted_pod_keep_the_work,
+        failures::dead_client_submits_nothing,
+        failures::run_goes_on_without_the_store_and_fails_without_its_files,
+        disk::size_share_and_a_full_disk_stop_runs_and_keep_results,
+        disk::node_with_a_full_disk_gets_no_run,
+        training::pytorch_resumes_on_the_other_node_with_the_same_weights,
+        failures::reboot_keeps_the_work_and_a_lost_disk_the_outcome,
+    ];
+
+    trials::run::<lab::Lab>(&tests, Cluster::missing().unwrap().as_deref())
+}
