@@ -107,7 +107,7 @@ pub async fn runner_has_a_user_namespace_and_the_controller_no_more(lab: &mut La
         lab.expect("admin", "kubectl create -n society-builds --dry-run=server -f ../pod", code, &[words]);
     };
     let mut volumes = runner["spec"]["volumes"].clone();
-    volumes[0] = json!({"name": "work", "hostPath": {"path": "/"}});
+    volumes.as_array_mut().unwrap().push(json!({"name": "host", "hostPath": {"path": "/"}}));
     let mut containers = runner["spec"]["containers"].clone();
     containers[0]["ports"] = json!([{"containerPort": 1, "hostPort": 1}]);
     create(json!({}), 0, "created");
