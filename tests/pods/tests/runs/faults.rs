@@ -51,11 +51,14 @@ pub async fn connection_lost_for_a_minute_repeats_no_line(lab: &mut Lab) {
     let (first, second, short) =
         tokio::join!(lab.up("closed", &line), lab.up("silent", &line), lab.up("silent", &line));
     closed.cut().await;
-    closed.restore().unwrap();
     closed.clear();
-    closed.answer(Matcher::path("/jobs/"), no_role(), usize::MAX);
-    // The second request shows that the first answer has arrived.
-    first.outlasts("the refusals", has_refused(&closed, 2)).await;
+    // The Job is asked for only while the store is out of reach.
+    for part in ["/jobs/", "/portforward"] {
+        closed.answer(Matcher::path(part), no_role(), usize::MAX);
+    }
+    closed.accept_connections().unwrap();
+    // The last request shows that an answer about the Job has arrived.
+    first.outlasts("the refusals", has_refused(&closed, 3)).await;
     closed.cut().await;
     silent.stall();
     // Longer than each timeout of the command line.
@@ -77,11 +80,11 @@ pub async fn one_refusal_does_not_end_the_run(lab: &mut Lab) {
     let link = lab.link("far");
     let run = lab.up("far", "plain -- sh -c 'echo up; until [ -e /dev/shm/done ]; do sleep 0.2; done'").await;
     link.cut().await;
-    link.restore().unwrap();
     link.clear();
     for part in ["/jobs/", "/portforward", "society-runs/pods/"] {
         link.answer(Matcher::path(part), no_role(), 1);
     }
+    link.accept_connections().unwrap();
     run.outlasts("the refusals", has_refused(&link, 3)).await;
     lab.finish(&run).await;
     assert_eq!(run.ends(&[0], "the command has ended").await, "up\n");

@@ -200,8 +200,12 @@ impl FaultProxy {
         self.shared.mode.send_modify(change);
     }
 
-    /// Listens, if the proxy does not; connections succeed when this returns.
-    fn accept_connections(&self) -> Result<()> {
+    /// Listens, if the proxy does not; connections succeed when this returns. Unlike [`restore`](Self::restore) it keeps the rules, so that they
+    /// apply to the very first request after a cut.
+    ///
+    /// # Errors
+    /// When the proxy cannot listen again.
+    pub fn accept_connections(&self) -> Result<()> {
         let mut accepting = lock(&self.accepting);
         if accepting.is_none() {
             *accepting = Some(tokio::spawn(accept(self.reservation.listen()?, Arc::clone(&self.shared))));
