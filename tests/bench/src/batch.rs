@@ -2,26 +2,17 @@
 
 use std::time::Instant;
 
-use anyhow::{Result, bail};
+use anyhow::Result;
 use hatrack_pods::runs::RunCluster;
-use hatrack_testbed::Cluster;
-use serde_json::json;
 
-use crate::runs::{megabytes, programs};
+use crate::runs::{megabytes, start_cluster};
 use crate::sample::Sample;
 use crate::table::Table;
 
 const ROUNDS: usize = 3;
 
 pub(crate) async fn measure(table: &mut Table) -> Result<()> {
-    if let Some(reason) = Cluster::missing()? {
-        bail!("no pod can run here: {reason}");
-    }
-
-    let lab = RunCluster::start(programs()?).await;
-    let gpu = json!({"name": "gpu", "class": "gpu", "selectors": ["device.attributes.vendor == 'nvidia'"]});
-    lab.add_hat("gpu", &json!({"requirements": {"devices": [gpu]}}), &json!({}));
-    lab.add_person("ada", "--wear gpu", "gpu").await;
+    let lab = start_cluster().await?;
 
     measure_store(table, &lab)?;
     measure_fetch(table, &lab).await?;

@@ -23,14 +23,21 @@ const ROUNDS: usize = 5;
 /// A command that is still there when its first line is asked for.
 const WAITS: &str = "sh -c 'echo up; exec sleep 600'";
 
-pub(crate) async fn measure(table: &mut Table) -> Result<()> {
+/// A real kubelet with one GPU, whose hat `gpu` the person `ada` may wear.
+pub(crate) async fn start_cluster() -> Result<RunCluster> {
     if let Some(reason) = Cluster::missing()? {
         bail!("no pod can run here: {reason}");
     }
+
     let lab = RunCluster::start(programs()?).await;
     let gpu = json!({"name": "gpu", "class": "gpu", "selectors": ["device.attributes.vendor == 'nvidia'"]});
     lab.add_hat("gpu", &json!({"requirements": {"devices": [gpu]}}), &json!({}));
     lab.add_person("ada", "--wear gpu", "gpu").await;
+    Ok(lab)
+}
+
+pub(crate) async fn measure(table: &mut Table) -> Result<()> {
+    let lab = start_cluster().await?;
     let ours = first_lines(table, &lab).await?;
     match first_lines_of_slurm().await {
         Ok(theirs) => {
