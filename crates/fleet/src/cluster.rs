@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use hatrack_api::cluster_node::{Class, Device, HealthState, WornState, attribute, condition, ready};
-use hatrack_api::{ClusterNode, SYSTEM_NAMESPACE};
+use hatrack_api::{ClusterNode, SYSTEM_NAMESPACE, run};
 use hatrack_client::{Decoded, Flaw, kubeconfig};
 use hatrack_service::error::{WithHint as _, refusal};
 use jiff::Timestamp;
@@ -183,13 +183,27 @@ impl Cluster {
 
     /// Whether a machine runs pods that a drain would evict.
     pub async fn has_pods(&self, name: &str) -> Result<bool> {
+        let stays = |kind: &str| kind == "DaemonSet" || kind == "Node";
+        let pods = self.pods_on(name).await?;
+
+        Ok(pods.iter().any(|pod| !pod.owner_references().iter().any(|owner| stays(&owner.kind))))
+    }
+
+    /// Number of runs and builds that have a pod on a machine.
+    pub async fn count_run_pods(&self, name: &str) -> Result<usize> {
+        let pods = self.pods_on(name).await.context("cannot list its pods")?;
+
+        Ok(pods.iter().filter(|pod| pod.labels().contains_key(run::LABEL)).count())
+    }
+
+    /// The pods of a machine that have not ended.
+    async fn pods_on(&self, name: &str) -> Result<Vec<Decoded<PartialObjectMeta<Pod>>>> {
         let running =
             ListParams::default().fields(&format!("spec.nodeName={name},status.phase!=Succeeded,status.phase!=Failed"));
         let pods = within(REQUEST_TIME, async {
             Ok(Api::<Decoded<PartialObjectMeta<Pod>>>::all(self.client.clone()).list(&running).await?)
         });
-        let stays = |kind: &str| kind == "DaemonSet" || kind == "Node";
-        Ok(pods.await?.iter().any(|pod| !pod.owner_references().iter().any(|owner| stays(&owner.kind))))
+        Ok(pods.await?.items)
     }
 
     /// The objects of a resource whose type hatrack does not have. There are none if the cluster lacks the resource.

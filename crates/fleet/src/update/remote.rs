@@ -91,6 +91,10 @@ impl Backend for Remote<'_> {
         self.cluster.members().await
     }
 
+    async fn count_run_pods(&self, name: &str) -> Result<usize> {
+        self.cluster.count_run_pods(name).await
+    }
+
     async fn charts(&self) -> Result<Charts> {
         Charts::read(self.cluster).await
     }

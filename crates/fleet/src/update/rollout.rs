@@ -17,6 +17,7 @@ use super::plan::{Change, Plan, Strategy};
 use super::storage::Storage;
 use crate::cluster::{Member, Members};
 use crate::process::{Failed, was_refused};
+use crate::terminal::count;
 
 /// The exit status of `hatrack-trial` while an operation holds the lock of the machine.
 pub const BUSY: i32 = 75;
@@ -25,6 +26,7 @@ pub const BUSY: i32 = 75;
 pub trait Backend {
     async fn probe(&self, name: &str) -> Result<Machine>;
     async fn members(&self) -> Result<Members>;
+    async fn count_run_pods(&self, name: &str) -> Result<usize>;
     async fn charts(&self) -> Result<Charts>;
     async fn storage(&self) -> Result<Storage>;
     /// Fails unless this run holds the Lease of updates.
@@ -192,16 +194,19 @@ impl<'a, S: Backend> Rollout<'a, S> {
         let mut baseline = self.take_stock(change).await?;
         self.away.borrow_mut().insert(name);
         if change.drains() {
-            self.retry(name, || self.backend.act(change, Action::CordonHats)).await.context("cannot cordon it")?;
-            if self.await_runs(name).await? {
-                // Hours may have passed. A snapshot that old would start ended runs again, which is worse than a cordon.
-                if change.stores {
-                    self.await_volumes(change).await?;
+            let began = Instant::now();
+            for cordon in [Action::CordonHats, Action::Cordon] {
+                self.retry(name, || self.backend.act(change, cordon)).await.context("cannot cordon it")?;
+                if self.await_runs(name, cordon, began).await? {
+                    // Hours may have passed. A snapshot that old would start ended runs again, which is worse than a cordon.
+                    if change.stores {
+                        self.await_volumes(change).await?;
+                    }
+                    baseline = self.take_stock(change).await?;
                 }
-                baseline = self.take_stock(change).await?;
             }
+
             self.backend.show(name, "draining");
-            self.retry(name, || self.backend.act(change, Action::Cordon)).await.context("cannot cordon it")?;
             self.backend.act(change, Action::Drain).await.context("the drain did not end")?;
         }
         // Minutes may have passed, and an operation may have rebooted it.
@@ -222,15 +227,24 @@ impl<'a, S: Backend> Rollout<'a, S> {
         Ok(baseline)
     }
 
-    /// Waits until a cordoned machine has no runs. Returns whether it had any.
-    async fn await_runs(&self, name: &str) -> Result<bool> {
+    /// The runs of the kind that a cordon keeps away, within a sentence. Those of a hat without `requirements` show only as pods.
+    async fn runs_on(&self, name: &str, cordon: Action<'_>) -> Result<Option<String>> {
+        if matches!(cordon, Action::CordonHats) {
+            return Ok(member(&self.backend.members().await?, name)?.runs());
+        }
+
+        let pods = self.backend.count_run_pods(name).await?;
+        Ok((pods > 0).then(|| count(pods, "run")))
+    }
+
+    /// Waits until a machine has no such runs. Returns whether it had any.
+    async fn await_runs(&self, name: &str, cordon: Action<'_>, began: Instant) -> Result<bool> {
         let Some(limit) = self.timing.runs else { return Ok(false) };
-        let end = Instant::now() + limit;
+        let end = began + limit;
         let mut has_waited = false;
 
         loop {
-            let members = self.retry(name, || self.backend.members()).await?;
-            let Some(runs) = member(&members, name)?.runs() else { return Ok(has_waited) };
+            let Some(runs) = self.retry(name, || self.runs_on(name, cordon)).await? else { return Ok(has_waited) };
             ensure!(!self.has_failed.get(), "another machine has failed");
             ensure!(
                 Instant::now() < end,

@@ -51,6 +51,7 @@ async fn a_cluster_is_updated_and_each_fault_stops_the_run() {
         nothing_changes_before_the_copy_is_done(deployer),
         the_api_may_be_away_while_the_server_restarts(&rack),
         a_refused_drain_changes_nothing(deployer),
+        the_pod_of_a_run_is_not_drained(deployer),
         a_missing_device_brings_the_old_system_back(deployer),
         an_interrupt_brings_the_old_system_back(deployer),
         the_next_run_continues_the_trial_of_a_killed_one(deployer),
@@ -151,6 +152,15 @@ async fn a_refused_drain_changes_nothing(deployer: &Deployer) {
     assert!(said.contains("default/precious") && said.contains("gpu-2  not begun"), "{said}");
     assert_eq!((&*calls(deployer), &*cordons(deployer).await), ("", ""));
     deployer.shell("kubectl delete pod precious --force").await;
+}
+
+async fn the_pod_of_a_run_is_not_drained(deployer: &Deployer) {
+    let overrides = r#"--overrides '{"spec": {"nodeName": "gpu-1"}}'"#;
+    deployer.shell(&format!("kubectl run nightly --image none --labels society.zeta.io/run=a {overrides}")).await;
+
+    deployer.fleet(&format!("{UPDATE} --run-timeout 1s")).ends(1, "not changed: it still has 1 run after 1 s").await;
+    assert_eq!((&*calls(deployer), &*cordons(deployer).await), ("", ""));
+    deployer.shell("kubectl delete pod nightly --force").await;
 }
 
 async fn a_missing_device_brings_the_old_system_back(deployer: &Deployer) {

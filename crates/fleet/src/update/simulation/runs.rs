@@ -32,6 +32,21 @@ async fn a_machine_is_cordoned_and_reboots_only_after_its_run() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_run_that_hatrack_has_not_placed_is_awaited_too() {
+    let (fleet, world) = busy(20);
+    world.computers.borrow_mut().get_mut("b").unwrap().run_pod_ends += Duration::from_mins(50);
+    let plan = fleet.survey(&world).await.plan().unwrap();
+    let meanwhile = async {
+        sleep(Duration::from_mins(49)).await;
+        let computer = &world.computers.borrow()["b"];
+        assert!(computer.is_cordoned && computer.machine.system == "old");
+    };
+
+    let (outcomes, ()) = tokio::join!(roll(&world, &plan), meanwhile);
+    assert_eq!((outcomes["b"].final_system, &outcomes["b"].problem), (FinalSystem::New, &None));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_run_that_outlasts_the_limit_is_left_alone() {
     let (fleet, world) = busy(500);
     let plan = fleet.survey(&world).await.plan().unwrap();

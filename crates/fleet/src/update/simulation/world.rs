@@ -84,6 +84,8 @@ pub struct Computer {
     pub snapshots: Vec<String>,
     /// When its run ends.
     pub run_ends: Instant,
+    /// The same for a run of which only Kubernetes knows the machine.
+    pub run_pod_ends: Instant,
     /// What its new system has.
     new: System,
     /// When it last applied its charts to the cluster.
@@ -179,6 +181,7 @@ impl World {
             rebuilt_at: Instant::now(),
             snapshots: Vec::new(),
             run_ends: Instant::now(),
+            run_pod_ends: Instant::now(),
             new: systems[&host.name].clone(),
             applied_at: Instant::now(),
             idle_at: Instant::now(),
@@ -390,6 +393,14 @@ impl Backend for World {
         self.call(None, || {
             ensure!(self.has_api(), "the API is away");
             Ok(self.computers.borrow().iter().map(|(name, computer)| (name.clone(), self.member(computer))).collect())
+        })
+        .await
+    }
+
+    async fn count_run_pods(&self, name: &str) -> Result<usize> {
+        self.call(None, || {
+            ensure!(self.has_api(), "the API is away");
+            Ok(usize::from(Instant::now() < self.computers.borrow()[name].run_pod_ends))
         })
         .await
     }
