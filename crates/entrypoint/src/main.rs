@@ -4,12 +4,14 @@
 //! |---|---|
 //! | [`command`] | starts the command |
 //! | [`log`] | copies its output to the log |
-//! | [`supervisor`] | stops all processes, and says why |
+//! | [`supervisor`] | decides when it has to stop, and says why |
+//! | [`processes`] | signals its processes |
 
 #![allow(clippy::print_stderr, reason = "it has no other log")]
 
 mod command;
 mod log;
+mod processes;
 mod supervisor;
 
 use std::ffi::OsString;

@@ -18,6 +18,7 @@ use nix::sys::signalfd::{SfdFlags, SignalFd};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
 
+use crate::processes::{self, ALL};
 use crate::{command, log};
 
 /// Milliseconds between two looks at the disk. A fast writer fills less than a gigabyte in that time.
@@ -25,9 +26,6 @@ const PERIOD: u8 = 100;
 
 /// The exit code of a command that has not started, as with containerd. A shell adds the number of a signal to it.
 const NOT_STARTED: i32 = 128;
-
-/// All other processes of the container.
-const ALL: Pid = Pid::from_raw(-1);
 
 pub fn run(options: Options, words: &[OsString]) -> Report {
     let not_started = |ending, detail| Report { ending, code: NOT_STARTED, lost: 0, detail };
@@ -57,7 +55,8 @@ fn supervise(options: Options, words: &[OsString]) -> Result<Report, String> {
     let signals = listen().map_err(|error| format!("signals cannot be received: {error}"))?;
     let copier = output.map(|output| thread::spawn(move || log::copy(output, log, io::stdout())));
 
-    let mut supervisor = Supervisor { options, child, signals, code: None, ending: None, kill_at: None };
+    let mut supervisor =
+        Supervisor { options, child, signals, code: None, ending: None, kill_at: None, spares_workers: false };
     supervisor.wait();
     _ = kill(ALL, Signal::SIGKILL);
 
@@ -89,6 +88,8 @@ struct Supervisor {
     /// Why it is being stopped.
     ending: Option<Ending>,
     kill_at: Option<Instant>,
+    /// Whether some processes have yet to get SIGTERM.
+    spares_workers: bool,
 }
 
 impl Supervisor {
@@ -161,6 +162,9 @@ impl Supervisor {
             self.stop(Ending::Term, None);
         }
 
+        if self.spares_workers && processes::terminate_abandoned_workers() {
+            self.spares_workers = false;
+        }
         if self.kill_at.is_some_and(|time| time <= Instant::now()) {
             _ = kill(ALL, Signal::SIGKILL);
         }
@@ -171,7 +175,7 @@ impl Supervisor {
         if self.ending.is_none() {
             self.ending = Some(ending);
             self.kill_at = seconds.map(|seconds| Instant::now() + Duration::from_secs(seconds));
-            _ = kill(ALL, Signal::SIGTERM);
+            self.spares_workers = processes::terminate();
         }
     }
 }

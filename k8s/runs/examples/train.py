@@ -14,6 +14,13 @@ import torch
 CHECKPOINT = Path("ckpt/last.pt")
 
 
+class Batches(torch.utils.data.Dataset[torch.Tensor]):
+    """The inputs of each step. They are the same after an interruption."""
+
+    def __getitem__(self, step: int) -> torch.Tensor:
+        return torch.randn(64, 8, generator=torch.Generator().manual_seed(step))
+
+
 def main() -> None:
     parser = argparse.ArgumentParser()
     parser.add_argument("--steps", type=int, required=True)
@@ -36,8 +43,13 @@ def main() -> None:
         step = saved["step"]
         print(f"resumed at step {step}")
 
-    while step < steps and not stopping.is_set():
-        inputs = torch.randn(64, 8)
+    # With a generator of its own, the loader takes none of the model's random numbers.
+    batches = torch.utils.data.DataLoader(Batches(), batch_size=None, sampler=range(step, steps), num_workers=2, generator=torch.Generator())
+
+    for inputs in batches:
+        if stopping.is_set():
+            break
+
         loss = torch.nn.functional.mse_loss(model(inputs), inputs.sin().sum(dim=1, keepdim=True))
         optimizer.zero_grad()
         loss.backward()
