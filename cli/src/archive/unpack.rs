@@ -6,6 +6,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Component, Path};
 
 use anyhow::Context;
+use hatrack_store::wire::Stamp;
 use tar::{Archive, Entry, EntryType};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -73,6 +74,9 @@ fn write(
             anyhow::ensure!(bytes == entry.size(), CUT);
             if target != Target::Computer {
                 file.as_file().set_permissions(mode)?;
+            }
+            if target == Target::Pod {
+                file.as_file().set_modified(Stamp::time_of_sent_file())?;
             }
             file.persist(root.join(path)).map_err(|failed| failed.error)?;
             (unpacked.files, unpacked.bytes) = (unpacked.files + 1, unpacked.bytes + bytes);

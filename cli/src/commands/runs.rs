@@ -3,7 +3,7 @@
 use hatrack_api::HatBinding;
 use hatrack_api::batch::{self, Batch};
 use hatrack_api::run::Kind;
-use hatrack_store::record::{Record, State};
+use hatrack_store::record::{self, Record, State};
 use hatrack_store::wire::Request;
 use kube::ResourceExt;
 
@@ -125,10 +125,9 @@ async fn remove(options: &RemoveRuns, printer: &Printer) -> anyhow::Result<Exit>
                 return Err(CommandError::refused(format!("{} has not ended", open.name), hint).into());
             }
 
-            if let Some(next) = bindings.iter().find(|binding| found.iter().any(|record| begins_with(binding, record)))
-            {
+            if let Some(next) = first_that_needs(kubernetes, &bindings, &found).await? {
                 let message = format!("{} begins with the files of {name}", next.name_any());
-                return Err(CommandError::refused(message, "wait for its end, or release it first").into());
+                return Err(CommandError::refused(message, "wait for its start, or release it first").into());
             }
 
             let waiting = bindings.iter().find(|binding| found.iter().any(|record| waits_for(binding, record)));
@@ -153,8 +152,24 @@ async fn remove(options: &RemoveRuns, printer: &Printer) -> anyhow::Result<Exit>
     Ok(exit)
 }
 
+/// An attempt that begins with the files of one of these runs, because no attempt before it has started.
+async fn first_that_needs<'a>(
+    kubernetes: &Kubernetes,
+    bindings: &'a [HatBinding],
+    sources: &[Record],
+) -> anyhow::Result<Option<&'a HatBinding>> {
+    for binding in bindings.iter().filter(|binding| sources.iter().any(|source| begins_with(binding, source))) {
+        let Some(id) = record::id_of(binding) else { continue };
+
+        if kubernetes.run_record(&id).await?.is_none_or(|run| !run.has_own_files() && !run.state.is_ended()) {
+            return Ok(Some(binding));
+        }
+    }
+    Ok(None)
+}
+
 fn begins_with(binding: &HatBinding, record: &Record) -> bool {
-    let source = Batch::of(binding).filter(|batch| batch.attempt == 0).and_then(|batch| batch.from.as_ref());
+    let source = Batch::of(binding).and_then(|batch| batch.from.as_ref());
 
     binding.spec.wearer.spiffe_id == record.wearer && source.is_some_and(|source| source.id == record.id.as_str())
 }

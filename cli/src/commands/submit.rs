@@ -40,7 +40,7 @@ use crate::runs;
 /// Most bindings of one submission: one for each run and attempt.
 const MAX_BINDINGS: usize = 2000;
 
-/// Number of bindings that are created at the same time.
+/// Number of bindings that are created, or earlier runs that are read, at the same time.
 const CONCURRENCY: usize = 16;
 
 /// How long to wait for the controller of runs before saying so, and then before giving up.
@@ -71,10 +71,7 @@ pub async fn run(options: &Submit, printer: &Printer) -> anyhow::Result<Exit> {
     batch.after = earlier::awaited(&cluster, options, &request, printer).await?;
     let sources = earlier::sources(&cluster, options, &hat, &request, &batch.after, &indexes).await?;
 
-    let inherited = match sources.values().next() {
-        Some(source) => Box::pin(earlier::inherited(kubernetes, source, printer)).await?,
-        None => vec![],
-    };
+    let inherited = Box::pin(earlier::inherited(kubernetes, &sources, printer)).await?;
     let upload = Upload::pack(&options.command, &inherited, limits.files_limit(), "submit", printer)?;
     run.files = upload.as_ref().map(|upload| upload.files.clone());
     run.keep = true;

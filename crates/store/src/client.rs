@@ -3,6 +3,7 @@
 use std::io::{self, Read};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use http::header::{AUTHORIZATION, HOST};
@@ -18,6 +19,12 @@ use crate::body::{self, Body, SILENCE};
 use crate::names::STORE;
 use crate::wire::{Request, Route};
 
+/// What a store that cannot be reached is said to do. The controller of runs finds it in the cause of an end.
+pub const NO_ANSWER: &str = "the store does not answer";
+
+const RETRIES: u32 = 40;
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
+
 pub trait Socket: AsyncRead + AsyncWrite + Unpin + Send {}
 
 impl<T: AsyncRead + AsyncWrite + Unpin + Send> Socket for T {}
@@ -31,7 +38,7 @@ type Dial = dyn Fn() -> BoxFuture<'static, anyhow::Result<Connection>> + Send + 
 pub enum Error {
     #[error("{reason}")]
     Refused { status: StatusCode, reason: String },
-    #[error("the store does not answer")]
+    #[error("{NO_ANSWER}")]
     Unreachable(#[source] Box<dyn std::error::Error + Send + Sync>),
     /// Another attempt would end in the same way.
     #[error(transparent)]
@@ -41,7 +48,9 @@ pub enum Error {
 impl Error {
     pub fn is_transient(&self) -> bool {
         match self {
-            Self::Refused { status, .. } => *status == StatusCode::SERVICE_UNAVAILABLE,
+            Self::Refused { status, .. } => {
+                [StatusCode::SERVICE_UNAVAILABLE, StatusCode::TOO_MANY_REQUESTS].contains(status)
+            }
             Self::Unreachable(_) => true,
             Self::Failed(_) => false,
         }
@@ -86,7 +95,19 @@ impl Client {
         })
     }
 
+    /// Waits for a while if the store is busy with other requests of the wearer.
     pub async fn ask(&self, route: &Route, request: &Request) -> Result<Stream, Error> {
+        for _ in 0..RETRIES {
+            match self.ask_once(route, request).await {
+                Err(Error::Refused { status: StatusCode::TOO_MANY_REQUESTS, .. }) => sleep(RETRY_PAUSE).await,
+                answer => return answer,
+            }
+        }
+        self.ask_once(route, request).await
+    }
+
+    /// The same without waiting.
+    pub async fn ask_once(&self, route: &Route, request: &Request) -> Result<Stream, Error> {
         let text = serde_json::to_vec(request).map_err(|error| Error::Failed(error.into()))?;
         let send = |sender| timeout(SILENCE, self.send(sender, Method::POST, route, body::whole(text.clone())));
 

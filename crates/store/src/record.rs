@@ -227,6 +227,11 @@ impl Record {
         Id::of(&self.wearer)
     }
 
+    /// Whether an attempt has started, so that the next ones no longer need the files of `--from`.
+    pub fn has_own_files(&self) -> bool {
+        self.is_kept && (self.node.is_some() || self.earlier_node.is_some())
+    }
+
     /// Whether the binding with this UID is its present attempt.
     pub fn is_at(&self, uid: &str) -> bool {
         !self.state.is_ended() && self.binding.as_ref().is_some_and(|binding| binding.uid == uid)

@@ -52,6 +52,10 @@ const CONNECTIONS_OF_A_POD: usize = 4;
 /// Most requests of one wearer at a time. Each has a thread, and can have [`MAX_REQUEST`] bytes.
 pub const REQUESTS_OF_A_WEARER: usize = 48;
 
+/// Most of those that wait for news in a log. Further readers get what is there after a pause, so that they hold up no other request.
+const WAITING_REQUESTS: usize = 32;
+const PAUSE: Duration = Duration::from_secs(1);
+
 pub struct Settings {
     /// Where the node's folder is mounted.
     pub folder: PathBuf,
@@ -138,7 +142,7 @@ impl Store {
 
         let mut response = Response::new(body);
         *response.status_mut() = status;
-        if status == StatusCode::SERVICE_UNAVAILABLE {
+        if status == StatusCode::TOO_MANY_REQUESTS {
             // Somebody who has to wait leaves the connection to others.
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         }
@@ -152,7 +156,7 @@ impl Store {
 
         Arc::clone(free).try_acquire_owned().map_err(|_| {
             let reason = format!("the store is answering {REQUESTS_OF_A_WEARER} requests of yours already");
-            Refusal(StatusCode::SERVICE_UNAVAILABLE, reason)
+            Refusal(StatusCode::TOO_MANY_REQUESTS, reason)
         })
     }
 
@@ -163,7 +167,7 @@ impl Store {
 
         let key = head.headers.get(AUTHORIZATION).and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));
         let record = self.records.of(&route, key.unwrap_or_default()).await?;
-        let permit = self.admit(&route.owner)?;
+        let mut permit = self.admit(&route.owner)?;
 
         if head.method == Method::PUT {
             let archive = Stream::new(body);
@@ -174,7 +178,16 @@ impl Store {
 
         let text = timeout(SILENCE, Limited::new(body, MAX_REQUEST).collect()).await;
         let text = text.map_err(|error| invalid(error.to_string()))?.map_err(|error| invalid(error.to_string()))?;
-        let request = Request::parse(&text.to_bytes()).map_err(invalid)?;
+        let mut request = Request::parse(&text.to_bytes()).map_err(invalid)?;
+
+        if let Request::Log { wait: wait @ true, .. } = &mut request
+            && REQUESTS_OF_A_WEARER - permit.semaphore().available_permits() > WAITING_REQUESTS
+        {
+            *wait = false;
+            drop(permit);
+            sleep(PAUSE).await;
+            permit = self.admit(&route.owner)?;
+        }
 
         // A record that was read a moment ago may not show the end yet.
         let record = if request == Request::Remove { self.records.fresh(&route).await? } else { record };

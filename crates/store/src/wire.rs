@@ -5,6 +5,7 @@
 //! reason as text.
 
 use std::io::{self, BufRead, Read, Write};
+use std::time::{Duration, SystemTime};
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -81,7 +82,7 @@ pub enum Listing {
     Exact,
     /// A link that stays within the working folder is listed as what it leads to.
     Resolved,
-    /// The same without the files that were there before the command started.
+    /// The same without the files that the wearer has sent, and that no command has changed.
     Changed,
 }
 
@@ -101,6 +102,17 @@ pub struct Stamp {
     /// The time of its last change, since 1970.
     pub seconds: i64,
     pub nanoseconds: u32,
+}
+
+impl Stamp {
+    /// The files that a wearer sends get a whole second. Copies keep the time, so the results of an earlier attempt or run can be told from them.
+    pub fn time_of_sent_file() -> SystemTime {
+        SystemTime::UNIX_EPOCH + Duration::from_secs(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs())
+    }
+
+    pub fn may_be_of_sent_file(self) -> bool {
+        self.nanoseconds == 0
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use futures::future::join_all;
 use hatrack_store::client::{Client, Error};
 use hatrack_store::download::{Destination, Download, Existing, Summary};
 use hatrack_store::id::{Id, sha256};
@@ -16,7 +17,7 @@ use hatrack_store::names;
 use hatrack_store::path::WorkPath;
 use hatrack_store::record::{Record, State};
 use hatrack_store::server::{REQUESTS_OF_A_WEARER, Settings, Store, Sweeper};
-use hatrack_store::wire::{Listing, Request, Route, Stamp, Status, Wanted};
+use hatrack_store::wire::{Listing, Request, Route, Stamp, Start, Status, Wanted};
 use hatrack_testbed::{ControlPlane, unique};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
@@ -168,8 +169,37 @@ async fn a_wearer_with_many_requests_holds_up_no_other() {
         unread.push(node.client("ada").ask(&route, &read).await.unwrap());
     }
 
-    assert!(node.client("ada").query::<Status>(&route, &Request::Status).await.unwrap_err().is_transient());
+    let ada = node.client("ada");
+    assert!(ada.ask_once(&route, &Request::Status).await.is_err_and(|error| error.is_transient()));
     assert!(node.client("bob").query::<Status>(&of_bob, &Request::Status).await.unwrap().exists);
+
+    // The store is still busy when the request is first sent.
+    let others_end = async {
+        assert!(node.client("ada").ask_once(&route, &Request::Status).await.is_err());
+        unread.clear();
+    };
+    let (status, ()) = tokio::join!(ada.query::<Status>(&route, &Request::Status), others_end);
+    assert!(status.unwrap().exists);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn followers_of_a_log_leave_room_for_a_stop() {
+    let node = Node::start().await;
+    let route = node.add("a", |_| {}).await;
+    let [out, control] = [names::OUT, names::CONTROL].map(|name| node.work(&route).join("../..").join(name));
+    for folder in [&out, &control] {
+        fs::create_dir(folder).unwrap();
+    }
+    let running = File::open(out).unwrap();
+    running.lock().unwrap();
+
+    // The head of each answer comes at once, or after the pause of a reader that may not wait.
+    let follow = Request::Log { start: Start::Offset(0), wait: true };
+    let ask = async || node.client("ada").ask(&route, &follow).await.unwrap();
+    let _followers = join_all((0..REQUESTS_OF_A_WEARER).map(|_| ask())).await;
+
+    assert!(node.client("ada").ask_once(&route, &Request::Stop).await.is_ok());
+    assert!(control.join("stop").exists());
 }
 
 #[tokio::test(flavor = "multi_thread")]

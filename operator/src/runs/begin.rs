@@ -171,7 +171,7 @@ impl Beginner {
         record: &Record,
         hat: Option<&HatSpec>,
     ) -> Result<Option<preparation::Origin>, Failure> {
-        if record.is_kept && (record.node.is_some() || record.earlier_node.is_some()) {
+        if record.has_own_files() {
             return Ok(None);
         }
 

@@ -1,6 +1,7 @@
 //! What the Job and the pod of a run mean for its record. It has no I/O.
 
 use hatrack_api::run::{COMMAND_ENDED, annotation, container};
+use hatrack_store::client::NO_ANSWER;
 use hatrack_store::record::{Record, State};
 use jiff::Timestamp;
 use k8s_openapi::api::batch::v1::Job;
@@ -84,7 +85,9 @@ pub fn complete(record: &mut Record, job: &Job, pod: Option<&Pod>, cause: &str, 
         Some(state) => state,
         None if cause.starts_with(COMMAND_ENDED) && record.exit_code == Some(0) => State::Succeeded,
         // The machine with its files may be rebooting, and the next attempt loses nothing.
-        None if !has_run && record.attempt > 0 && record.attempt < record.requeue => State::Interrupted,
+        None if !has_run && (record.attempt > 0 || cause.contains(NO_ANSWER)) && record.attempt < record.requeue => {
+            State::Interrupted
+        }
         None => State::Failed,
     };
     record.end_attempt(state, cause.to_owned(), ended_at);
@@ -146,6 +149,19 @@ mod tests {
         assert_eq!(late(&json!({"succeeded": 1}), None), (State::Succeeded, Some(0), None));
         assert_eq!(late(&failed(3), None), (State::Failed, Some(3), None));
         assert_eq!(late(&failed(143), None), (State::TimedOut, None, None));
+    }
+
+    #[test]
+    fn an_attempt_that_could_not_start_is_repeated_unless_the_run_has_never_been_able_to() {
+        let after = |attempt, cause: &str| {
+            let mut record = Record { attempt, requeue: 2, ..record() };
+            complete(&mut record, &Job::default(), None, cause, Timestamp::MAX);
+            record.state
+        };
+        let silent = format!("its files did not arrive: {NO_ANSWER}: that of n is not running");
+
+        assert_eq!([0, 1, 2].map(|attempt| after(attempt, &silent)), [State::Queued, State::Queued, State::Failed]);
+        assert_eq!([0, 1].map(|attempt| after(attempt, "no such image")), [State::Failed, State::Queued]);
     }
 
     #[test]

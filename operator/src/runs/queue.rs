@@ -141,6 +141,10 @@ impl<'a> Round<'a> {
             recorded.entry((&record.wearer, &record.member.id)).or_default().push(record);
         }
 
+        let started = records.iter().map(|stored| &stored.record).filter(|record| record.has_own_files());
+        let started: HashSet<_> =
+            started.map(|it| (it.wearer.as_str(), it.member.id.as_str(), it.member.index)).collect();
+
         let mut round = Self {
             requests,
             by_uid: HashMap::new(),
@@ -158,8 +162,10 @@ impl<'a> Round<'a> {
             let members = round.submitted.entry((wearer, &batch.member.id)).or_default();
             members.entry(batch.member.index).or_default().push(binding);
 
-            if batch.attempt == 0 && is_live(binding) {
+            if is_live(binding) && !started.contains(&(wearer, batch.member.id.as_str(), batch.member.index)) {
                 round.sources.extend(batch.from.iter().map(|from| (wearer, from.id.as_str())));
+            }
+            if batch.attempt == 0 && is_live(binding) {
                 round.awaited.extend(batch::awaited(binding).iter().map(|awaited| (wearer, awaited.id.as_str())));
             }
             for awaited in &batch.after {

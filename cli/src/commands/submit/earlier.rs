@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use futures::{StreamExt, TryStreamExt, stream};
 use hatrack_api::Hat;
 use hatrack_api::batch::{Member, Source};
 use hatrack_store::client;
@@ -10,6 +11,7 @@ use hatrack_store::path::WorkPath;
 use hatrack_store::record::Record;
 use hatrack_store::wire::{Entry, Listing, Request};
 
+use super::CONCURRENCY;
 use crate::args::Submit;
 use crate::clock;
 use crate::cluster::Cluster;
@@ -119,14 +121,39 @@ pub async fn sources(
 
 /// The paths of this folder that must not go on top of the files of `--from`, because they may be older copies.
 ///
-/// For a whole working folder, these are the files that the command has written. It also fails if an ended run lacks the path.
-pub async fn inherited(kubernetes: &Kubernetes, source: &Source, printer: &Printer) -> anyhow::Result<Vec<WorkPath>> {
+/// For a whole working folder, these are the files that the commands have written. It also fails if an ended run lacks the path.
+pub async fn inherited(
+    kubernetes: &Kubernetes,
+    sources: &BTreeMap<Option<u32>, Source>,
+    printer: &Printer,
+) -> anyhow::Result<Vec<WorkPath>> {
+    let stores = Stores::new(kubernetes);
+    let distinct: BTreeMap<&str, &Source> = sources.values().map(|source| (source.id.as_str(), source)).collect();
+    let found = stream::iter(distinct.into_values()).map(|source| inherited_from(kubernetes, &stores, source));
+    let found: Vec<_> = found.buffered(CONCURRENCY).try_collect().await?;
+
+    if found.iter().any(Option::is_none) {
+        printer.note("files that you send replace those of `--from` with the same path, also a newer checkpoint; `--from NAME:PATH` keeps those in PATH");
+    }
+
+    let mut paths: Vec<WorkPath> = found.into_iter().flatten().flatten().collect();
+    paths.sort_by(|one, other| one.as_path().cmp(other.as_path()));
+    paths.dedup();
+    Ok(paths)
+}
+
+/// `None` if they cannot be told.
+async fn inherited_from(
+    kubernetes: &Kubernetes,
+    stores: &Stores<'_>,
+    source: &Source,
+) -> anyhow::Result<Option<Vec<WorkPath>>> {
     let name = &source.name;
     let path = WorkPath::new(&source.path)?;
     let ended = kubernetes.run_record(&source.id.parse()?).await?.filter(|record| record.state.is_ended());
 
     let written = match ended {
-        Some(record) => written_here(kubernetes, &record, &path).await,
+        Some(record) => written_here(stores, &record, &path).await,
         None => Err(client::Error::unreachable("it has not ended")),
     };
     match written {
@@ -134,24 +161,14 @@ pub async fn inherited(kubernetes: &Kubernetes, source: &Source, printer: &Print
             let hint = format!("`hatrack fetch {name}` copies all that it has");
             Err(CommandError::refused(format!("{name} has no such files: {error}"), hint).into())
         }
-        _ if !path.is_root() => Ok(vec![path]),
-        Ok(written) => Ok(written),
-        Err(_) => {
-            printer.note(&format!(
-                "files that you send replace those of {name} with the same path, also a newer checkpoint; `--from {name}:PATH` keeps those in PATH"
-            ));
-            Ok(vec![])
-        }
+        _ if !path.is_root() => Ok(Some(vec![path])),
+        written => Ok(written.ok()),
     }
 }
 
 /// The files below a path that a command has written, and that this folder has too.
-async fn written_here(
-    kubernetes: &Kubernetes,
-    record: &Record,
-    path: &WorkPath,
-) -> Result<Vec<WorkPath>, client::Error> {
-    let kept = Stores::new(kubernetes).holder(record).await.map_err(client::Error::Failed)?;
+async fn written_here(stores: &Stores<'_>, record: &Record, path: &WorkPath) -> Result<Vec<WorkPath>, client::Error> {
+    let kept = stores.holder(record).await.map_err(client::Error::Failed)?;
     let mut answer =
         kept.client.ask(&kept.route, &Request::List { path: path.clone(), listing: Listing::Changed }).await?;
 

@@ -110,7 +110,7 @@ fn inner(path: &WorkPath) -> PathBuf {
     Path::new("work").join(path.as_path()).components().collect()
 }
 
-/// Files that have not changed since `prepared` was written are left out.
+/// With `prepared`, the files that the wearer has sent are left out, unless they have changed since that was written.
 fn list(
     tree: &Tree,
     path: &WorkPath,
@@ -119,6 +119,9 @@ fn list(
     writer: &mut dyn Write,
 ) -> io::Result<()> {
     let changed_at = |file: &Metadata| (file.ctime(), file.ctime_nsec());
+    let is_unchanged = |file: &Metadata| {
+        prepared.is_some_and(|mark| changed_at(file) <= changed_at(mark)) && stamp(file).may_be_of_sent_file()
+    };
     let mut count = 0;
 
     let mut send = |inner: &Path, found: Found| {
@@ -132,7 +135,7 @@ fn list(
         let entry = match found {
             Found::Folder => Entry::Folder { path },
             Found::Link(target) => Entry::Link { path, target: encoded(&target) },
-            Found::File(file) if prepared.is_some_and(|mark| changed_at(&file) <= changed_at(mark)) => return Ok(()),
+            Found::File(file) if is_unchanged(&file) => return Ok(()),
             Found::File(file) => Entry::File { path, stamp: stamp(&file), executable: file.mode() & 0o100 != 0 },
         };
         write_line(writer, &entry)

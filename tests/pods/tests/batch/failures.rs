@@ -88,6 +88,12 @@ pub async fn dead_client_submits_nothing(lab: &mut Lab) {
 pub async fn run_goes_on_without_the_store_and_fails_without_its_files(lab: &mut Lab) {
     lab.up("alone", &format!("plain -- {WAITS}")).await;
     lab.expect("ada", "hatrack submit hasty --name needy --after alone -- true", 0, &[]);
+    lab.expect(
+        "ada",
+        "hatrack submit hasty --name patient --after alone --from alone --no-files --requeue 20 -- cat result",
+        0,
+        &[],
+    );
     lab.set_stores(false).await;
 
     lab.expect("ada", "hatrack submit plain -- true", 2, &["no store is running", "nothing is queued"]);
@@ -96,11 +102,17 @@ pub async fn run_goes_on_without_the_store_and_fails_without_its_files(lab: &mut
     lab.ends("needy", "Failed", &["its files did not arrive", "is not running"]).await;
     lab.expect("ada", "hatrack fetch needy", 1, &["has not started"]);
 
+    lab.until("admin", "kubectl get hatbindings -o name", |text| !text.lines().any(|line| line.ends_with("/patient")))
+        .await;
+    lab.expect("ada", "hatrack runs remove alone", 1, &["begins with the files of alone"]);
+
     // This one waits for the store.
     lab.expect("ada", "hatrack submit plain --name later --no-files --from alone:result -- cat result", 0, &[]);
     lab.until("admin", "kubectl get pods -n society-runs", |text| text.contains("Init:0/1")).await;
     lab.set_stores(true).await;
-    lab.expect("ada", "hatrack logs -f later", 0, &["so-far\n"]);
+    for name in ["later", "patient"] {
+        lab.expect("ada", &format!("hatrack logs -f {name}"), 0, &["so-far\n"]);
+    }
 }
 
 pub async fn reboot_keeps_the_work_and_a_lost_disk_the_outcome(lab: &mut Lab) {

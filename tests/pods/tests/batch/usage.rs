@@ -144,7 +144,15 @@ pub async fn run_is_queued_again_after_its_term_and_after_a_drain(lab: &mut Lab)
     lab.ends("long", "Succeeded", &["node-1", "attempt 3 of 5"]).await;
     lab.expect("ada", "hatrack fetch long job.old", 1, &["made no `job.old`"]);
 
-    lab.up("short", &format!("saving --no-files --for 25s --requeue 1 -- {WAITS}")).await;
+    // A request to stop that comes while the first attempt saves does not concern the second.
+    let saves = r#"trap "echo saving; until [ -e /.hatrack/control/stop ]; do sleep 0.2; done; exit" TERM"#;
+    let command = format!("sh -c 'test $HATRACK_ATTEMPT = 0 && {saves}; echo up; sleep 4242 & wait'");
+    lab.up("short", &format!("saving --no-files --for 25s --requeue 1 -- {command}")).await;
+    lab.says("short", "saving\n").await;
+
+    let id = lab.admin("hatrack runs short -o json | jq -r '.runs[0].id'");
+    let control = lab.on(1, &format!("find /var/lib/hatrack-store -path '*/{id}/control'"));
+    assert_eq!(lab.on(1, &format!("printf Released >{control}/stop && echo written")), "written");
     lab.ends("short", "TimedOut", &["attempt 2 of 2", "the term of the hat has ended"]).await;
 }
 
@@ -158,6 +166,18 @@ pub async fn older_local_copy_does_not_replace_the_files_of_from(lab: &mut Lab) 
     lab.expect("ada", &next("--from saver"), 0, &["`--include` them: ckpt", "edited new"]);
     lab.expect("ada", &next("--from saver --include ckpt --after saver"), 0, &["has succeeded already", "edited old"]);
     lab.expect("ada", "hatrack submit plain --from saver:typo -- true", 1, &["made no `typo`"]);
+
+    // The second array has only taken the checkpoints over, and each of its runs has another.
+    lab.admin("echo 'echo new >ckpt-$HATRACK_ARRAY_INDEX' >job.sh");
+    for (name, options) in [("writers", "-- sh job.sh"), ("heirs", "--from writers -- true")] {
+        lab.expect("ada", &format!("hatrack submit plain --name {name} --array 0-1 {options}"), 0, &[]);
+        lab.ends(name, "2 Succeeded", &[]).await;
+    }
+
+    lab.admin("echo old | tee ckpt-0 ckpt-1; echo 'echo edited $(cat ckpt-$HATRACK_ARRAY_INDEX)' >job.sh");
+    lab.expect("ada", "hatrack submit plain --name readers --array 0-1 --from heirs -- sh job.sh", 0, &[]);
+    lab.ends("readers", "2 Succeeded", &[]).await;
+    lab.expect("ada", "hatrack logs readers-1", 0, &["edited new"]);
 }
 
 /// The shell ends at once, and its child takes longer than a hat has to stop.
