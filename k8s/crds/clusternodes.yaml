@@ -124,8 +124,8 @@ spec:
                 properties:
                   cpu:
                     description: >-
-                      Number of cores, such as `2` or `500m`. Defaults to `500m`, and the part that
-                      `status.reservedCpuPercent` names.
+                      Number of cores, such as `2` or `500m`. Defaults to `500m`. The part that
+                      `status.reservedCpuPercent` names is added.
                     minimum: 0.0
                     nullable: true
                     pattern: ^(0|[1-9][0-9]{0,5}m?)$
@@ -531,7 +531,7 @@ spec:
               reservedCpuPercent:
                 description: >-
                   Percentage of the threads that other pods take, by the configuration of the
-                  machine. `spec.reserved.cpu` overrides it.
+                  machine. It is set aside in addition to `spec.reserved.cpu`.
                 format: int32
                 maximum: 100.0
                 minimum: 0.0

@@ -834,6 +834,13 @@ spec:
                 format: date-time
                 nullable: true
                 type: string
+              wornSince:
+                description: >-
+                  Time since which the wearer has worn this hat without a pause, if this binding
+                  began while they wore it by another.
+                format: date-time
+                nullable: true
+                type: string
             type: object
             x-kubernetes-map-type: atomic
         required:

@@ -639,6 +639,74 @@ spec:
                 minimum: 0.0
                 nullable: true
                 type: integer
+              verdicts:
+                description: >-
+                  Those of `status.verdicts` in the HatPolicy that concern this hat. A HatPolicy
+                  that replaces it gets them back.
+                items:
+                  description: >-
+                    A verdict Probation or Restore, which applies to all bindings of a wearer for a
+                    hat.
+                  properties:
+                    action:
+                      description: Action of the verdict.
+                      enum:
+                      - Revoke
+                      - Probation
+                      - Restore
+                      type: string
+                    at:
+                      description: Time from which the verdict applies.
+                      format: date-time
+                      type: string
+                    bindingRef:
+                      description: The HatBinding on which the verdict was given.
+                      properties:
+                        name:
+                          description: Name of the binding.
+                          maxLength: 253
+                          type: string
+                        namespace:
+                          description: Namespace of the binding.
+                          maxLength: 63
+                          type: string
+                        uid:
+                          description: UID of the binding.
+                          maxLength: 64
+                          type: string
+                      required:
+                      - name
+                      - namespace
+                      - uid
+                      type: object
+                    by:
+                      description: SPIFFE id of the supervisor.
+                      maxLength: 512
+                      type: string
+                    hat:
+                      description: Name of the hat.
+                      maxLength: 63
+                      type: string
+                    reason:
+                      description: Reason that the supervisor has given.
+                      maxLength: 512
+                      nullable: true
+                      type: string
+                    wearer:
+                      description: SPIFFE id of the wearer.
+                      maxLength: 512
+                      type: string
+                  required:
+                  - action
+                  - at
+                  - bindingRef
+                  - by
+                  - hat
+                  - wearer
+                  type: object
+                maxItems: 256
+                type: array
+                x-kubernetes-list-type: atomic
               volume:
                 description: >-
                   Where `spec.run.volume` can be mounted. Absent if the hat has no volume, or the

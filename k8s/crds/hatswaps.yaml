@@ -162,6 +162,13 @@ spec:
                     format: date-time
                     nullable: true
                     type: string
+                  wornSince:
+                    description: >-
+                      Time since which the wearer has worn the hat without a pause, if bindings
+                      overlap.
+                    format: date-time
+                    nullable: true
+                    type: string
                 required:
                 - phase
                 type: object

@@ -1,5 +1,10 @@
 //! A verdict holds a wearer, not one binding.
 
+use std::fs;
+
+use hatrack_api::HatPolicy;
+use serde_json::json;
+
 use crate::office::Office;
 
 const WRITES: &str = "kubectl auth can-i create configmaps";
@@ -32,6 +37,10 @@ async fn wearer_on_probation_gets_no_authority_by_asking_again() {
     office
         .without_operator(async |office| {
             office.ok("operator", "kubectl delete hatswaps --all -n society-system").await;
+
+            let policy = HatPolicy::new("default", office.policy().await.spec);
+            fs::write(office.file("policy.json"), json!(policy).to_string()).unwrap();
+            office.ok("admin", "kubectl replace --force --filename policy.json").await;
         })
         .await;
     office.ok("bob", "hatrack wear executor --name w3").await;

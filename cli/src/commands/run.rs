@@ -42,6 +42,7 @@ use crate::cluster::kubernetes::Kubernetes;
 use crate::cluster::request::HatRequest;
 use crate::errors::CommandError;
 use crate::exit::Exit;
+use crate::forecast::start::Effort;
 use crate::hints::apply_manifests;
 use crate::output::{Printer, yaml};
 use crate::view::age;
@@ -109,6 +110,9 @@ pub async fn run(options: &Run, printer: &Printer) -> anyhow::Result<Exit> {
         printer,
     };
     if !stays {
+        if let Some(start) = start::expected(&cluster, &binding, Effort::Quick).await {
+            printer.note(&start::sentence(&request.hat, &start));
+        }
         return session.leave();
     }
     Ok(match Box::pin(session.run(upload.as_ref(), ports, &mut signals)).await? {

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hatrack_api::hat::SuccessionPolicy;
 use hatrack_api::hat_binding::Phase;
 use hatrack_api::{HatBinding, batch};
 use hatrack_hats::throttles::Rule;
@@ -205,9 +204,8 @@ fn simulate(mut ahead: Simulation, mut open: BTreeSet<String>, effort: Effort) -
 
     // Hats that renew keep the clock running, also for a request that waits for people.
     let ends = |(_, binding): (&str, &HatBinding)| {
-        let renews = |hat| succession::policy(hat) == SuccessionPolicy::Renew && binding.spec.term_seconds.is_none();
         binding.status.as_ref().is_some_and(|status| status.phase.is_worn() && status.expires_at.is_some())
-            && !ahead.world.hat(&binding.spec.hat).is_some_and(renews)
+            && !ahead.world.hat(&binding.spec.hat).is_some_and(|hat| succession::renews(hat, binding))
     };
     let has_terms = ahead.world.bindings().any(ends);
     let time_helps = |uid: &str| {

@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster_node::device::DeviceClass;
+use crate::hat_policy::WearerVerdict;
 use crate::run::RunLimits;
 
 /// Condition types of a Hat, written by the operator.
@@ -375,6 +376,11 @@ pub struct HatStatus {
     #[schemars(length(max = 16))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub datasets: Vec<VolumeStatus>,
+    /// Those of `status.verdicts` in the HatPolicy that concern this hat. A HatPolicy that replaces it gets them back.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 256))]
+    #[x_kube(merge_strategy = ListMerge::Atomic)]
+    pub verdicts: Vec<WearerVerdict>,
     /// Conditions by type: `GraphValid`, `QuorumReached`, and `RequirementsValid` while an expression does not compile.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]

@@ -386,6 +386,9 @@ pub struct HatBindingStatus {
     /// Time when the hat was put on. It does not change when the hat moves to another node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bound_at: Option<Time>,
+    /// Time since which the wearer has worn this hat without a pause, if this binding began while they wore it by another.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub worn_since: Option<Time>,
     /// End of the warmup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warmup_ends_at: Option<Time>,

@@ -177,6 +177,9 @@ pub struct Outcome {
     /// Time when the hat was put on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bound_at: Option<Time>,
+    /// Time since which the wearer has worn the hat without a pause, if bindings overlap.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub worn_since: Option<Time>,
     /// End of the warmup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warmup_ends_at: Option<Time>,

@@ -49,7 +49,7 @@ impl Resources {
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct Reserved {
-    /// Number of cores, such as `2` or `500m`. Defaults to `500m`, and the part that `status.reservedCpuPercent` names.
+    /// Number of cores, such as `2` or `500m`. Defaults to `500m`. The part that `status.reservedCpuPercent` names is added.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("pattern" = "^(0|[1-9][0-9]{0,5}m?)$", "minimum" = 0))]
     pub cpu: Option<Quantity>,
@@ -62,7 +62,7 @@ pub struct Reserved {
 impl Reserved {
     /// The amounts, with the defaults for those that are absent. `known` are the thousandths of a core that pods are known to take.
     pub fn resources(&self, known: i64) -> Resources {
-        let millicores = self.cpu.as_ref().map_or(known.saturating_add(500), millicores);
+        let millicores = self.cpu.as_ref().map_or(500, millicores).saturating_add(known);
         let memory_bytes = self.memory.as_deref().map_or(512 << 20, bytes);
 
         Resources::new(millicores, memory_bytes)

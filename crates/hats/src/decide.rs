@@ -44,7 +44,7 @@ use crate::request::{Limits, Request};
 use crate::throttles::admit;
 use crate::types::{Held, Rule, Rules};
 use crate::world::{Id, Name, NameTask, ObjectKey, Outlook, Step, UidTask, WorkItem, World};
-use crate::{quorum, succession, supervision, throttles};
+use crate::{cooldown, quorum, succession, supervision, throttles};
 
 /// Maximum number of passes. The next decision does the rest.
 const MAX_PASSES: usize = 32;
@@ -463,8 +463,8 @@ impl Decision {
 
     /// Records that a rule holds a request, once for each rule between two transitions, and writes the reason to its status.
     fn hold(&mut self, id: &Id, binding: &HatBinding, held: &Held) {
-        if let Some(until) = held.until {
-            self.wake_at(until);
+        for time in held.until.into_iter().chain(cooldown::due_at(&self.world, binding)) {
+            self.wake_at(time);
         }
         self.wake_when_stuck(binding);
         self.finalize(id, binding);

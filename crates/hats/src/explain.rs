@@ -92,7 +92,7 @@ pub enum Lack {
     Claim,
     /// The hat's volume belongs to other nodes.
     Volume,
-    /// Only one node can mount the hat's volume, and another has it or is reserved for a run with it.
+    /// Only one node can mount the hat's volume or one of its data sets, and another has it or is reserved for a run with it.
     FreeVolume,
     /// A data set of the hat belongs to other nodes, or its claim does not exist.
     Dataset,

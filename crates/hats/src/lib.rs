@@ -12,6 +12,7 @@ pub mod action;
 pub mod authority;
 pub mod batches;
 pub mod conflicts;
+mod cooldown;
 pub mod decide;
 pub mod explain;
 pub mod graph;

@@ -12,6 +12,7 @@ static NEW: HatBindingStatus = HatBindingStatus {
     resources: None,
     reservation: None,
     bound_at: None,
+    worn_since: None,
     warmup_ends_at: None,
     expires_at: None,
     ended_at: None,

@@ -3,7 +3,8 @@
 //! Of the verdicts `Probation` and `Restore` on all bindings of the wearer for the hat, the latest counts. Of equal times, that is the last in a
 //! binding's list, and `Probation` between two bindings.
 //!
-//! The verdicts that still matter are copied to the status of the policy. A deleted binding keeps its finalizer until that is done.
+//! The verdicts that still matter are copied to the status of the policy. A deleted binding keeps its finalizer until that is done. Each hat
+//! repeats its own in its status, for an operator that starts while no policy has them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -96,7 +97,7 @@ fn given_on(binding: &HatBinding) -> impl Iterator<Item = WearerVerdict> {
         .map(|verdict| WearerVerdict::of(binding, verdict))
 }
 
-fn copies(world: &World) -> &[WearerVerdict] {
+pub(crate) fn copies(world: &World) -> &[WearerVerdict] {
     &world.copied_verdicts
 }
 

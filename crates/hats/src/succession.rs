@@ -62,9 +62,10 @@ pub(crate) fn predecessor(world: &World, name: &str, hat: &Hat) -> Option<Previo
     None
 }
 
-/// Whether a binding gets a new term when one ends, unless something is against it.
-pub(crate) fn renews(hat: &Hat, binding: &HatBinding) -> bool {
+/// Whether a binding gets a new term when one ends, unless something is against it. A run lasts one term.
+pub fn renews(hat: &Hat, binding: &HatBinding) -> bool {
     policy(hat) == SuccessionPolicy::Renew
         && hat.metadata.deletion_timestamp.is_none()
         && binding.spec.term_seconds.is_none()
+        && binding.spec.run.is_none()
 }

@@ -7,17 +7,14 @@
 use hatrack_api::HatPolicySpec;
 use hatrack_api::batch::waits_for_runs;
 use hatrack_api::hat_policy::throttle as default;
-use jiff::Timestamp;
 
-use crate::lifecycle::starts_a_cooldown;
-use crate::moment::seconds_after;
 use crate::objects::{created, status_of};
 use crate::placement::device_count;
 pub use crate::request::Limits;
 use crate::request::{Request, allows_sweeps};
 pub use crate::types::{Held, Rule, Rules, SharingRule};
 use crate::world::Id;
-use crate::{conflicts, new_hats, probation, quorum, reservations, succession, supervision, umwelts};
+use crate::{conflicts, cooldown, new_hats, probation, quorum, reservations, succession, supervision, umwelts};
 
 /// Fails with the reason if the rule holds the request.
 type Check = fn(&Request<'_>) -> Result<(), Held>;
@@ -32,7 +29,7 @@ const ADMISSION: [(Rule, Check); 13] = [
     (Rule::MaxBindings, max_bindings),
     (Rule::MaxBindings, max_devices),
     (Rule::Quorum, quorum::met),
-    (Rule::Cooldown, cooldown),
+    (Rule::Cooldown, cooldown::is_over),
     (Rule::NewHats, new_hats::within_the_limit),
     (Rule::MaxWearers, max_wearers),
     (Rule::Unschedulable, reservations::all_stay_eligible),
@@ -134,31 +131,6 @@ fn max_devices(request: &Request<'_>) -> Result<(), Held> {
 
     let message = format!("{wearer} would have more than the {most} devices that {hat} allows (maxDevicesPerWearer)");
     Err(Held::new(Rule::MaxBindings, message))
-}
-
-/// Counts from the wearer's last SwapOff of this hat, unless that was involuntary. A record that cannot be read may be that SwapOff.
-fn cooldown(request: &Request<'_>) -> Result<(), Held> {
-    if let Some(why) = request.world.unreadable_record_of(&request.binding.spec.hat) {
-        return Err(Held::new(Rule::Cooldown, why));
-    }
-    let seconds = request.limits().cooldown;
-    let Some(off) = last_off(request, seconds) else { return Ok(()) };
-    let until = seconds_after(off, seconds);
-    let message = format!(
-        "{} took {} off at {off}; the cooldown of {seconds} s ends at {until}",
-        request.wearer(),
-        request.binding.spec.hat
-    );
-    Err(Held::until(Rule::Cooldown, message, until))
-}
-
-/// The last time within so many seconds at which the wearer took the hat off.
-fn last_off(request: &Request<'_>, seconds: i64) -> Option<Timestamp> {
-    let hat = &request.binding.spec.hat;
-    let records = request.world.records.of_wearer(request.wearer());
-    let records = records.take_while(|swap| seconds_after(swap.spec.occurred_at.0, seconds) > request.now);
-    let mut offs = records.filter(|swap| swap.spec.hat == *hat && starts_a_cooldown(&swap.spec));
-    offs.next().map(|swap| swap.spec.occurred_at.0)
 }
 
 fn max_wearers(request: &Request<'_>) -> Result<(), Held> {

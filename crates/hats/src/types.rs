@@ -122,7 +122,8 @@ pub enum Rule {
     ///
     /// Remedy: release another binding of the wearer, or increase the limit in HatPolicy or in the Hat.
     MaxBindings,
-    /// The cooldown since the wearer last took off this hat is over, and the records of the hat can be read.
+    /// The cooldown since the wearer last took off this hat is over, and the records of the hat can be read. A wearer whose bindings have
+    /// overlapped for a whole term waits for the last of them to end, and then for the cooldown.
     ///
     /// Remedy: wait. Mend a record that cannot be read: the message names it.
     Cooldown,

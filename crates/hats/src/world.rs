@@ -73,6 +73,8 @@ pub struct World {
     pub(crate) policy: Option<Arc<HatPolicy>>,
     /// The verdicts in the last status that a policy had. They pass to a policy that replaces it.
     pub(crate) copied_verdicts: Arc<[WearerVerdict]>,
+    /// Whether any policy has had a status. Until then, those verdicts are taken from the hats.
+    has_seen_policy_status: bool,
     pub(crate) ceilings: Ceilings,
     pub(crate) records: Records,
     pub(crate) grants: OrdMap<(Id, Scope), Arc<Grant>>,
@@ -159,6 +161,7 @@ impl World {
         world.work.add_everything();
         Self {
             copied_verdicts: Arc::clone(&self.copied_verdicts),
+            has_seen_policy_status: self.has_seen_policy_status,
             ceilings: self.ceilings.clone(),
             grants: self.grants.clone(),
             status_written: self.status_written.clone(),
@@ -311,6 +314,11 @@ impl World {
     /// What a wearer has by one hat.
     pub(crate) fn holding(&self, wearer: &str, hat: &str) -> Holding {
         self.wearers.get(hat).and_then(|wearers| wearers.holding(wearer)).unwrap_or_default()
+    }
+
+    /// Since when the wearer of a binding has worn its hat without a pause. `None` if they do not wear it.
+    pub(crate) fn worn_since(&self, binding: &HatBinding) -> Option<Timestamp> {
+        self.wearers.get(binding.spec.hat.as_str())?.since(&binding.spec.wearer.spiffe_id)
     }
 
     /// The bindings of a wearer that have not ended, the oldest first.

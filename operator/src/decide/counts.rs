@@ -40,7 +40,7 @@ fn changes_only_counts(action: &Action, world: &World) -> bool {
         Action::SetHatStatus { hat, status } => world
             .hat(hat)
             .and_then(|hat| hat.status.as_ref())
-            .is_some_and(|known| known.conditions == status.conditions),
+            .is_some_and(|known| known.conditions == status.conditions && known.verdicts == status.verdicts),
         Action::SetPolicyStatus { status } => {
             world.policy().and_then(|policy| policy.status.as_ref()).is_some_and(|known| {
                 known.new_hats == status.new_hats

@@ -178,6 +178,17 @@ fn the_manual_shows_the_screen() {
 }
 
 #[test]
+fn a_request_shows_when_it_starts() {
+    let reservation = json!({"nodeName": "gpu-1", "startsBy": "2026-01-31T17:03:20Z"});
+    let wide = binding("trainer-bob", "trainer", "bob", json!({"phase": "Pending", "reservation": reservation}));
+    let mut view = view();
+    view.apply(Change::All(vec![wide]), now());
+
+    let shown = screen(&view, &UiState::default(), (240, 40));
+    assert!(shown.contains("STARTS") && shown.contains("by 17:0"), "{shown}");
+}
+
+#[test]
 fn keys_open_panels_details_and_help() {
     let (view, mut ui) = (view(), UiState::default());
     press(&mut ui, &view, &[KeyCode::Enter]);

@@ -57,7 +57,7 @@ pub struct ClusterNodeStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lacks_disk: Option<bool>,
 
-    /// Percentage of the threads that other pods take, by the configuration of the machine. `spec.reserved.cpu` overrides it.
+    /// Percentage of the threads that other pods take, by the configuration of the machine. It is set aside in addition to `spec.reserved.cpu`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 100))]
     pub reserved_cpu_percent: Option<i32>,

@@ -73,7 +73,9 @@ impl Decision {
         let conditions = self.hat_conditions(name, &known.conditions);
         let volume = self.world.volume_of(hat).cloned();
         let datasets: Vec<_> = self.world.datasets_of(hat).cloned().collect();
+        let verdicts: Vec<_> = probation::copies(&self.world).iter().filter(|it| it.hat == name).cloned().collect();
         let is_known = hat.status.is_some()
+            && known.verdicts == verdicts
             && known.volume == volume
             && known.datasets == datasets
             && (known.reputation, known.lifetime_wearers) == (reputation, lifetime_wearers)
@@ -86,6 +88,7 @@ impl Decision {
             current_wearers: current_wearers(),
             volume,
             datasets,
+            verdicts,
             conditions,
         })
     }
@@ -163,7 +166,7 @@ fn status_or_first(world: &World, policy: &HatPolicy) -> HatPolicyStatus {
         restrict_release_by_default: Some(true),
         enrollment_token_by_default: Some(EnrollmentToken::ServiceAccount),
         sharing_by_default: Some(Sharing::Fair),
-        verdicts: world.copied_verdicts.to_vec(),
+        verdicts: probation::copies(world).to_vec(),
         ..HatPolicyStatus::default()
     };
     policy.status.clone().unwrap_or_else(first)

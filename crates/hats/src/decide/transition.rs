@@ -51,6 +51,7 @@ impl Decision {
             status.node_name = placement.as_ref().map(|placement| placement.node.clone());
             status.devices = placement.map(|placement| placement.devices).unwrap_or_default();
             status.resources = resources;
+            status.worn_since = self.world.worn_since(&binding).map(Time).or(status.worn_since);
             spec.previous_wearer = previous;
         }
         spec.outcome = Some(outcome_of(&status));

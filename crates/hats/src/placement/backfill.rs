@@ -79,12 +79,19 @@ fn services<'n>(world: &World, demand: &Demand<'_>, node: &'n NodeView) -> Vec<&
     node.bindings().filter(|id| world.bound(id).is_some_and(outlasts)).collect()
 }
 
-/// The same for a request that has a reservation. If that cannot be kept beside them, they give way, because a promise goes first.
+/// The same for a request that has a reservation. If that cannot be kept beside all of them, the newest give way, because a promise goes first.
 fn services_beside<'n>(world: &World, reserved: &Demand<'_>, node: &'n NodeView, at: Timestamp) -> Vec<&'n Id> {
-    let found = services(world, reserved, node);
-    let fits = || reserved.offer(world, node, &room_at(node, at, &found, None, reserved.now)).is_ok();
+    let mut found = services(world, reserved, node);
+    found.sort_by_key(|id| (world.status(id).and_then(|status| Some(status.bound_at.as_ref()?.0)), *id));
 
-    if found.is_empty() || fits() { found } else { vec![] }
+    let mut staying = Vec::new();
+    for service in found {
+        staying.push(service);
+        if reserved.offer(world, node, &room_at(node, at, &staying, None, reserved.now)).is_err() {
+            staying.pop();
+        }
+    }
+    staying
 }
 
 /// The requests for which a node is reserved, except `id`, each with the time from which it needs the node.
@@ -156,7 +163,7 @@ fn earliest_on(
 
     let ends =
         node.usages(now.wall, services).filter_map(|usage| Some((usage.ends?.max(now.wall), usage.devices.len())));
-    let unmounts = demand.volume().into_iter().flat_map(|volume| &volume.holders).filter_map(|(_, ends)| *ends);
+    let unmounts = demand.volumes().flat_map(|volume| &volume.holders).filter_map(|(_, ends)| *ends);
     let others = unmounts.chain([now.wall]).map(|at| (at.max(now.wall), 0));
     let mut ends: Vec<(Timestamp, usize)> = ends.chain(others).filter(|(at, _)| *at <= latest).collect();
     ends.sort_unstable();

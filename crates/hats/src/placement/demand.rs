@@ -52,10 +52,11 @@ impl<'a> Demand<'a> {
         };
 
         let requirements = requirements.of_request(&world.evaluator, spec);
+        let find = |status| volume::of(world, status, id, now.wall);
         let run = size.map(|size| RunDemand {
             resources: size.resources(),
-            volume: volume::of(world, hat, id, now.wall),
-            datasets: world.datasets_of(hat).cloned().collect(),
+            volume: world.volume_of(hat).filter(|_| world.rules.shares_by(SharingRule::Volumes)).map(find),
+            datasets: world.datasets_of(hat).map(find).collect(),
         });
         Ok(Some(Self { id, binding, requirements, run, ends, now }))
     }
@@ -95,12 +96,11 @@ impl<'a> Demand<'a> {
 
     /// Whether the request needs a volume that only one node can mount, and the run of another binding has the same.
     pub fn needs_the_volume_of(&self, world: &World, other: &HatBinding) -> bool {
-        self.volume()
-            .is_some_and(|own| own.status.exclusive && volume::claim_of(world, other) == Some(&own.status.claim))
+        self.volumes().any(|own| own.status.exclusive && volume::mounts(world, other, &own.status.claim))
     }
 
-    pub fn volume(&self) -> Option<&Volume> {
-        self.run.as_ref()?.volume.as_ref()
+    pub fn volumes(&self) -> impl Iterator<Item = &Volume> {
+        self.run.iter().flat_map(RunDemand::volumes)
     }
 
     /// Whether a node could take the request now if it had the devices, whatever is reserved.
@@ -170,8 +170,7 @@ impl<'a> Demand<'a> {
         let left = room.resources.minus(run.resources);
         let counts = world.rules.shares_by(SharingRule::Resources);
 
-        if run.volume.as_ref().is_some_and(|volume| volume.is_taken(name_of(&node.node.metadata), room.when, self.ends))
-        {
+        if run.volumes().any(|volume| volume.is_taken(name_of(&node.node.metadata), room.when, self.ends)) {
             Some(Lack::FreeVolume)
         } else if counts && left.millicores < 0 {
             Some(Lack::FreeCores)

@@ -11,7 +11,7 @@ use crate::world::room::When;
 pub(crate) struct RunDemand {
     pub resources: Resources,
     pub volume: Option<Volume>,
-    pub datasets: Vec<VolumeStatus>,
+    pub datasets: Vec<Volume>,
 }
 
 impl RunDemand {
@@ -23,8 +23,13 @@ impl RunDemand {
         match self.volume.as_ref().map(|volume| &volume.status) {
             Some(status) if status.missing => Some(Lack::Claim),
             Some(status) if is_elsewhere(status) => Some(Lack::Volume),
-            _ => self.datasets.iter().any(|status| status.missing || is_elsewhere(status)).then_some(Lack::Dataset),
+            _ => self.datasets.iter().any(|it| it.status.missing || is_elsewhere(&it.status)).then_some(Lack::Dataset),
         }
+    }
+
+    /// The hat's volume and its data sets.
+    pub fn volumes(&self) -> impl Iterator<Item = &Volume> {
+        self.volume.iter().chain(&self.datasets)
     }
 }
 

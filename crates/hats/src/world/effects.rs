@@ -4,10 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hatrack_api::hat_binding::FINALIZER;
+use hatrack_api::hat_policy::WearerVerdict;
 use hatrack_api::{Hat, HatPolicyStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::{Id, World};
+use super::{Id, NameTask, World};
 use crate::action::Action;
 use crate::objects::{created, is_finalized, status_of};
 
@@ -58,10 +59,16 @@ impl World {
         let Some(policy) = &mut self.policy else { return };
         Arc::make_mut(policy).status = Some(status.clone());
 
-        if *self.copied_verdicts != *status.verdicts {
-            let before = std::mem::replace(&mut self.copied_verdicts, status.verdicts.as_slice().into());
-            for verdict in before.iter().chain(&status.verdicts) {
+        self.has_seen_policy_status = true;
+        self.put_copied_verdicts(&status.verdicts);
+    }
+
+    pub(super) fn put_copied_verdicts(&mut self, verdicts: &[WearerVerdict]) {
+        if *self.copied_verdicts != *verdicts {
+            let before = std::mem::replace(&mut self.copied_verdicts, verdicts.into());
+            for verdict in before.iter().chain(verdicts) {
                 self.invalidate_probation(&verdict.wearer);
+                self.work.add_name(NameTask::HatStatus, &verdict.hat);
             }
         }
     }

@@ -1,6 +1,7 @@
 //! The wearers of a hat.
 
 use imbl::OrdMap;
+use jiff::Timestamp;
 
 use super::id::Name;
 
@@ -8,7 +9,8 @@ use super::id::Name;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct HatWearers {
     bindings: usize,
-    identities: OrdMap<Name, Holding>,
+    /// What each wearer has, and since when without a pause. Their bindings all name the same time.
+    identities: OrdMap<Name, (Holding, Option<Timestamp>)>,
     /// Number of bindings that are Active by a quorum.
     by_quorum: usize,
 }
@@ -21,12 +23,15 @@ pub(crate) struct Holding {
 }
 
 impl HatWearers {
-    pub(super) fn add(&mut self, wearer: &str, devices: usize, is_by_quorum: bool) {
+    pub(super) fn add(&mut self, wearer: &str, devices: usize, is_by_quorum: bool, since: Option<Timestamp>) {
         self.bindings += 1;
         self.by_quorum += usize::from(is_by_quorum);
         match self.identities.get_mut(wearer) {
-            Some(known) => *known = Holding { bindings: known.bindings + 1, devices: known.devices + devices },
-            None => _ = self.identities.insert(wearer.into(), Holding { bindings: 1, devices }),
+            Some((known, earliest)) => {
+                *known = Holding { bindings: known.bindings + 1, devices: known.devices + devices };
+                *earliest = earliest.iter().copied().chain(since).min();
+            }
+            None => _ = self.identities.insert(wearer.into(), (Holding { bindings: 1, devices }, since)),
         }
     }
 
@@ -34,7 +39,7 @@ impl HatWearers {
         self.bindings -= 1;
         self.by_quorum -= usize::from(was_by_quorum);
         match self.identities.get_mut(wearer) {
-            Some(known) if known.bindings > 1 => {
+            Some((known, _)) if known.bindings > 1 => {
                 *known = Holding { bindings: known.bindings - 1, devices: known.devices - devices };
             }
             _ => _ = self.identities.remove(wearer),
@@ -42,7 +47,11 @@ impl HatWearers {
     }
 
     pub fn holding(&self, wearer: &str) -> Option<Holding> {
-        self.identities.get(wearer).copied()
+        self.identities.get(wearer).map(|(holding, _)| *holding)
+    }
+
+    pub fn since(&self, wearer: &str) -> Option<Timestamp> {
+        self.identities.get(wearer)?.1
     }
 
     /// Number of worn bindings.

@@ -182,7 +182,7 @@ impl World {
         if has_changed && let Some(state) = after {
             let (hat, wearer, devices, is_by_quorum) = state.wearer();
             self.work.add_name(NameTask::HatStatus, hat);
-            self.wearers.entry(hat.into()).or_default().add(wearer, devices, is_by_quorum);
+            self.wearers.entry(hat.into()).or_default().add(wearer, devices, is_by_quorum, state.worn_since());
         }
         has_changed
     }
@@ -273,6 +273,10 @@ impl<'a> BindingState<'a> {
     fn wearer(self) -> (&'a str, &'a str, usize, bool) {
         let spec = &self.binding.spec;
         (&spec.hat, &spec.wearer.spiffe_id, self.status.devices.len(), quorum::is_active_by_quorum(self.status))
+    }
+
+    fn worn_since(self) -> Option<Timestamp> {
+        self.status.worn_since.as_ref().or(self.status.bound_at.as_ref()).map(|time| time.0)
     }
 
     fn reservation(self) -> Option<&'a Reservation> {

@@ -26,9 +26,20 @@ impl World {
         let news = known.is_none_or(|(_, known)| is_newer(&known.metadata, &hat.metadata));
         let name = known.map_or_else(|| name_of(&hat.metadata).into(), |(name, _)| Name::clone(name));
         if news {
+            self.recover_verdicts(&name, &hat);
             self.put_hat(name, hat);
         }
         news
+    }
+
+    fn recover_verdicts(&mut self, name: &str, hat: &Hat) {
+        let Some(status) = hat.status.as_ref().filter(|_| !self.has_seen_policy_status) else { return };
+
+        let of_others = self.copied_verdicts.iter().filter(|verdict| verdict.hat != name);
+        let mut verdicts: Vec<_> = of_others.chain(&status.verdicts).cloned().collect();
+        verdicts.sort_by(|one, other| (&one.wearer, &one.hat).cmp(&(&other.wearer, &other.hat)));
+
+        self.put_copied_verdicts(&verdicts);
     }
 
     pub fn forget_hat(&mut self, name: &str) -> bool {
@@ -90,7 +101,8 @@ impl World {
                 self.work.add_everything();
             }
             if let Some(status) = &policy.status {
-                self.copied_verdicts = status.verdicts.as_slice().into();
+                self.has_seen_policy_status = true;
+                self.put_copied_verdicts(&status.verdicts);
             }
             self.policy = Some(Arc::new(policy));
         }

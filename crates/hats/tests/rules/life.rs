@@ -143,7 +143,10 @@ fn own_verdicts_are_ignored_and_future_ones_wait() {
     let ahead = stage.now;
     stage.now = hatrack_hats::Moment { wall: "2026-01-01T12:00:10Z".parse().unwrap(), steady: ahead.steady };
     let plan = decide(&stage.world, stage.now);
-    assert!(matches!(stage.settle()[..], [Action::SetPolicyStatus { .. }]), "the verdict is only copied");
+    assert!(
+        matches!(stage.settle()[..], [Action::SetPolicyStatus { .. }, Action::SetHatStatus { .. }]),
+        "the verdict is only copied"
+    );
     assert_eq!(plan.wake_at.unwrap().wall.to_string(), "2026-01-01T12:01:40Z");
     stage.now = plan.wake_at.unwrap();
     stage.settle();

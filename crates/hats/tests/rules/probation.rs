@@ -3,7 +3,7 @@
 use hatrack_api::hat_binding::Phase;
 use hatrack_api::{HatPolicy, HatPolicySpec};
 use hatrack_hats::throttles::Rule;
-use hatrack_hats::{Action, Listed, Uid, decide, decide_endings, probation};
+use hatrack_hats::{Action, Listed, Uid, World, decide, decide_endings, probation};
 use serde_json::json;
 
 use crate::stage::{Stage, spiffe};
@@ -169,6 +169,29 @@ fn it_passes_to_a_policy_that_replaces_the_old_one() {
 }
 
 #[test]
+fn it_survives_a_restart_of_the_operator_while_there_is_no_policy() {
+    for (verdicts, held_by) in [(&["Probation"][..], Some(Rule::Verdict)), (&["Probation", "Restore"], None)] {
+        let (mut stage, first) = worn();
+        for verdict in verdicts {
+            stage.pass(1);
+            stage.judge(&first, "ada", verdict);
+            stage.settle();
+        }
+        stage.delete(&first);
+        stage.settle();
+
+        let hat = stage.world.hat("repair").unwrap().clone();
+        stage.world = World::default();
+        stage.world.observe_hat(hat);
+        stage.settle();
+        stage.world.observe_policy(HatPolicy::new("default", HatPolicySpec::default()));
+        let new = stage.ask("repair", "bob");
+
+        assert_eq!(stage.held_by(&new), held_by);
+    }
+}
+
+#[test]
 fn a_restore_for_later_wakes_the_operator_although_no_binding_is_left() {
     let (mut stage, first) = worn();
     let verdicts = json!([
@@ -185,22 +208,4 @@ fn a_restore_for_later_wakes_the_operator_although_no_binding_is_left() {
 
     stage.settle();
     assert_eq!((copies(&stage), decide(&stage.world, stage.now).wake_at), (0, None));
-}
-
-/// Runs of one wearer overlap on purpose, so only a limit on places forces a pause.
-#[test]
-fn a_second_binding_bridges_a_cooldown_only_if_the_hat_has_a_place_for_it() {
-    for (places, held_by) in [(2, None), (1, Some(Rule::Cooldown))] {
-        let mut stage = Stage::new();
-        stage.hat("repair", json!({"termSeconds": 60, "maxWearers": places, "throttles": {"cooldownSeconds": 60}}));
-        stage.ask("repair", "bob");
-        stage.settle();
-
-        stage.pass(59);
-        let second = stage.ask("repair", "bob");
-        stage.settle();
-        stage.pass(1);
-
-        assert_eq!(stage.held_by(&second), held_by);
-    }
 }

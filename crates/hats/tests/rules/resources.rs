@@ -263,6 +263,34 @@ fn a_run_goes_where_its_data_sets_can_be_mounted() {
 }
 
 #[test]
+fn a_data_set_for_one_node_keeps_a_sweep_there() {
+    for (exclusive, started) in [(true, 4), (false, 6)] {
+        let mut stage = rack_for_runs(2);
+        let sizes = json!([{"name": "small", "cpu": 1, "memory": "1Gi"}]);
+        let datasets = json!([{"name": "a", "claim": "images"}]);
+        stage.hat("train", training(json!({"run": {"images": ["*"], "sizes": sizes, "datasets": datasets}})));
+        stage.world.observe_volume(from_value(json!({"claim": "images", "exclusive": exclusive})).unwrap());
+
+        let runs = [(); 6].map(|()| run(&mut stage, "ann", "small"));
+        after(&mut stage, 0);
+        assert_eq!(runs.iter().filter(|uid| stage.phase(uid) == Active).count(), started);
+    }
+}
+
+#[test]
+fn a_run_under_a_hat_that_renews_ends_with_its_term() {
+    let mut stage = rack_for_runs(1);
+    let limits = json!({"images": ["*"], "sizes": [{"name": "small", "cpu": 1, "memory": "1Gi"}]});
+    stage.hat("train", training(json!({"run": limits, "succession": {"policy": "Renew"}})));
+    let first = run(&mut stage, "ann", "small");
+    let service = ask(&mut stage, "bob", 1);
+    after(&mut stage, 0);
+
+    after(&mut stage, 8 * 3600);
+    assert_eq!([first, service].map(|uid| stage.records(&uid).pop().unwrap().1), ["TermEnded", "Renewed"]);
+}
+
+#[test]
 fn a_volume_for_one_node_does_not_keep_a_wide_run_from_another_node_for_ever() {
     let mut stage = rack_for_runs(2);
     set_status(&mut stage, "gpu-2", "devices", gpus(&["24Gi"; 2]));
@@ -296,8 +324,11 @@ fn runs_leave_the_cores_that_the_machine_reports_as_taken() {
     set_status(&mut stage, "gpu-1", "reservedCpuPercent", json!(12));
     let runs = [(); 2].map(|()| run(&mut stage, "ann", "large"));
     after(&mut stage, 0);
+    assert_eq!(runs.each_ref().map(|uid| stage.phase(uid)), [Active, Pending]);
 
-    assert_eq!(runs.map(|uid| stage.phase(&uid)), [Active, Pending]);
+    stage.change_node("gpu-1", |node| node.spec.reserved = from_value(json!({"cpu": 1})).unwrap());
+    after(&mut stage, 0);
+    assert_eq!(stage.phase(&runs[1]), Pending, "what the owner sets aside comes on top");
 }
 
 #[test]

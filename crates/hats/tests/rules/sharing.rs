@@ -443,6 +443,48 @@ fn a_reservation_does_not_count_on_the_card_of_a_service_that_goes_first() {
 }
 
 #[test]
+fn a_short_service_in_the_gap_does_not_let_a_sweep_take_the_card_of_another_service() {
+    let mut stage = rack(1);
+    stage.hat("serve", training(json!({"termSeconds": HOUR, "succession": {"policy": "Renew"}})));
+    let service = ask_for(&mut stage, "serve", "sue", 1, None);
+    ask_for(&mut stage, "train", "ann", 1, Some(3 * HOUR));
+    after(&mut stage, 0);
+
+    let wide = ask(&mut stage, "ann", 3);
+    let single = ask(&mut stage, "ann", 1);
+    after(&mut stage, 60);
+    let short = ask_for(&mut stage, "serve", "tom", 1, None);
+    after(&mut stage, 0);
+    assert_eq!([&short, &single].map(|uid| stage.phase(uid)), [Active, Pending]);
+
+    after(&mut stage, HOUR - 60);
+    for _ in 0..2 {
+        after(&mut stage, 60);
+        after(&mut stage, HOUR - 60);
+    }
+    assert_eq!([&wide, &service].map(|uid| stage.phase(uid)), [Active, Active]);
+}
+
+#[test]
+fn accelerators_are_shared_like_cards() {
+    let mut stage = rack(0);
+    let chip = |slot| json!({"name": format!("npu-{slot}"), "class": "accelerator", "health": {"state": "Ready", "reason": "DriverBound"}});
+    stage.node("pi-1", (0..2).map(chip).collect());
+    let devices = json!([{"name": "gpu", "class": "accelerator", "count": 2}]);
+    stage.hat("train", training(json!({"requirements": {"devices": devices}})));
+    ask_for(&mut stage, "train", "ann", 1, Some(HOUR));
+    after(&mut stage, 0);
+
+    let wide = ask(&mut stage, "bob", 2);
+    let later = sweep(&mut stage, "ann", 5);
+    after(&mut stage, 0);
+    assert_eq!((reservation(&stage, &wide), worn(&stage, &later)), (Some(("pi-1".to_owned(), HOUR)), 0));
+
+    after(&mut stage, HOUR);
+    assert_eq!(stage.phase(&wide), Active);
+}
+
+#[test]
 fn a_wide_request_gets_past_renewals_that_have_all_places_of_its_hat() {
     let (mut stage, _) = services();
     stage.hat("serve", training(json!({"termSeconds": HOUR, "succession": {"policy": "Renew"}, "maxWearers": 2})));

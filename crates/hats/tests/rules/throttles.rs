@@ -2,6 +2,7 @@
 
 use hatrack_api::hat_binding::Phase;
 use hatrack_api::hat_swap::SwapEvent;
+use hatrack_hats::Uid;
 use hatrack_hats::throttles::{Rule, identity_of};
 use serde_json::json;
 
@@ -42,6 +43,54 @@ fn cooldown_counts_from_the_wearers_last_swap_off_of_the_hat() {
     stage.pass(1);
     assert_eq!(stage.held_by(&again), None);
     assert_eq!(stage.phase(&again), Phase::Active);
+}
+
+/// bob asks for a binding every 40 s, and releases each just before its term of 60 s ends. Returns the second and the third.
+fn overlap(stage: &mut Stage, mut spec: serde_json::Value) -> [Uid; 2] {
+    spec["termSeconds"] = json!(60);
+    stage.hat("repair", spec);
+    let first = stage.ask("repair", "bob");
+    stage.settle();
+
+    stage.pass(40);
+    let second = stage.ask("repair", "bob");
+    assert_eq!(stage.held_by(&second), None, "runs may overlap");
+
+    stage.pass(19);
+    stage.delete(&first);
+    stage.settle();
+
+    stage.pass(21);
+    [second, stage.ask("repair", "bob")]
+}
+
+#[test]
+fn overlapping_bindings_do_not_bridge_the_cooldown() {
+    let mut stage = Stage::new();
+    let [second, third] = overlap(&mut stage, json!({"throttles": {"cooldownSeconds": 10}}));
+    let other = stage.ask("repair", "cy");
+
+    assert_eq!((stage.held_by(&third), stage.phase(&second)), (Some(Rule::Cooldown), Phase::Active));
+    assert_eq!(stage.phase(&other), Phase::Active);
+
+    stage.pass(20);
+    assert_eq!((stage.held_by(&third), stage.phase(&second)), (Some(Rule::Cooldown), Phase::Expired));
+
+    stage.pass(10);
+    let fourth = stage.ask("repair", "bob");
+    assert_eq!([stage.held_by(&third), stage.held_by(&fourth)], [None, None], "the pause counts");
+}
+
+#[test]
+fn bindings_may_overlap_for_ever_without_a_cooldown_or_with_renewal() {
+    let renewed = json!({"throttles": {"cooldownSeconds": 10}, "succession": {"policy": "Renew"}});
+
+    for spec in [json!({"throttles": {"cooldownSeconds": 0}}), renewed] {
+        let mut stage = Stage::new();
+        let [_, third] = overlap(&mut stage, spec);
+
+        assert_eq!(stage.held_by(&third), None);
+    }
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hatrack_api::hat::SuccessionPolicy;
 use hatrack_api::hat_binding::{Phase, VerdictAction};
 use hatrack_api::hat_swap::{HatSwapSpec, Outcome, SwapEvent};
 use hatrack_api::{Hat, HatBinding, HatBindingStatus, HatSwap};
@@ -181,6 +182,12 @@ fn past(cluster: &Cluster, binding: &HatBinding, hat: &Hat, record: &HatSwapSpec
         assert!(after(last, cooldown) <= now, "{wearer} takes {hat_name} again within the cooldown");
     }
     if !moved {
+        let renews = hat.spec.succession.as_ref().is_some_and(|it| it.policy == SuccessionPolicy::Renew);
+        let term = hat.spec.term_seconds.filter(|term| *term > 0 && cooldown > 0 && !renews);
+        if let Some((since, term)) = worn_since(cluster, record).zip(term) {
+            assert!(now < after(since, term), "{wearer} takes {hat_name} again within the cooldown, by an overlap");
+        }
+
         new_hats_are_few(cluster, record);
         let asked = binding.metadata.creation_timestamp.as_ref().unwrap().0;
         let ended = offs.filter(|swap| reason(swap) == "TermEnded").map(|swap| swap.spec.occurred_at.0).max();
@@ -189,6 +196,27 @@ fn past(cluster: &Cluster, binding: &HatBinding, hat: &Hat, record: &HatSwapSpec
             "{wearer} inherits a hat without succession"
         );
     }
+}
+
+/// Since when the wearer of a record has had its hat on by any binding, according to the records before it.
+fn worn_since(cluster: &Cluster, record: &HatSwapSpec) -> Option<Timestamp> {
+    let own =
+        cluster.history.iter().map(|swap| &swap.spec).filter(|it| it.hat == record.hat && it.wearer == record.wearer);
+    let mut on = BTreeSet::new();
+    let mut since = None;
+
+    for (it, outcome) in own.filter_map(|it| Some((it, it.outcome.as_ref()?))) {
+        let uid = &it.binding_ref.as_ref()?.uid;
+        if on.is_empty() {
+            since = Some(it.occurred_at.0);
+        }
+        _ = if worn(outcome.phase) { on.insert(uid) } else { on.remove(uid) };
+    }
+
+    // A binding whose finalizer somebody has removed leaves no record of its end.
+    let is_worn =
+        |uid: &&String| cluster.bindings.contains_key(*uid) && **uid != record.binding_ref.as_ref().unwrap().uid;
+    since.filter(|_| !on.is_empty() && on.iter().all(is_worn))
 }
 
 /// The hat that a record puts on, if it is less than a day old. Moved hats were worn before.

@@ -30,7 +30,7 @@ pub async fn ctrl_c_stops_the_command_and_a_second_returns_at_once(lab: &mut Lab
 }
 
 pub async fn term_revocation_and_probation_end_the_run(lab: &mut Lab) {
-    // The hat is renewed, and the run is not.
+    // The hat renews, but not for a run.
     let brief = lab.up("ada", &format!("brief --output so-far -- {WRITES}")).await;
     for (verdict, cause) in [("revoke", "the hat was revoked"), ("probation", "put on probation")] {
         let run = lab.up("ada", &format!("nvidia -- {WAITS}")).await;
