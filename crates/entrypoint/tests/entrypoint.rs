@@ -17,7 +17,8 @@ use tempfile::TempDir;
 
 /// Makes the working folder the root, with the programs of this computer.
 const ENTER: &str = r#"
-    mkdir -p usr proc dev .hatrack/out
+    mkdir -p usr proc dev tmp .hatrack/out
+    touch dev/null
     ln -s usr/bin usr/lib usr/lib64 .
     cp "$0" entrypoint
     mount --no-mtab --rbind /usr usr
@@ -111,26 +112,38 @@ fn a_shutdown_that_reaches_the_command_first_is_not_taken_for_its_own_end() {
     }
 }
 
-/// After SIGTERM, the parent asks its child for one more line, and leaves it behind.
+/// After SIGTERM, it asks its worker for one more line. With `fork`, it then leaves the worker behind. As in PyTorch, a worker is lost with its parent.
 const TRAINING: &str = r#"
-import os, signal, sys
+import multiprocessing, os, signal, sys, time
 
-question, answer = os.pipe(), os.pipe()
-signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
+def work(name, pipe):
+    with open("/proc/self/comm", "w") as file:
+        file.write(name)
+    parent = os.getppid()
+    pipe.send("up")
 
-if os.fork() == 0:
-    signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGTERM])
-    with open("/proc/self/comm", "w") as name:
-        name.write(sys.argv[1])
-    os.write(1, b"up\n")
-    os.read(question[0], 1)
-    os.write(answer[1], b"saved")
+    pipe.recv()
+    time.sleep(0.5)
+    pipe.send("saved" if os.getppid() == parent else "lost")
     signal.pause()
 
-os.close(answer[1])
-signal.sigwait([signal.SIGTERM])
-os.write(question[1], b"?")
-print(os.read(answer[0], 9).decode() or "lost")
+if __name__ == "__main__":
+    own, other = multiprocessing.Pipe()
+    multiprocessing.get_context(sys.argv[2]).Process(target=work, args=(sys.argv[1], other)).start()
+    other.close()
+
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
+    print(own.recv(), flush=True)
+    signal.sigwait([signal.SIGTERM])
+    try:
+        own.send("?")
+        print(own.recv(), flush=True)
+    except (EOFError, OSError):
+        print("lost", flush=True)
+
+    if sys.argv[2] == "fork":
+        os._exit(0)
+    multiprocessing.active_children()[0].terminate()
 "#;
 
 #[test]
@@ -139,11 +152,14 @@ fn the_workers_of_a_data_loader_are_stopped_after_the_training() {
         return;
     }
 
-    for (name, line) in [("pt_data_worker", "saved"), ("another", "lost")] {
-        let mut container = Container::start(&["python3", "-c", TRAINING, name]);
+    for (name, method, line) in
+        [("pt_data_worker", "fork", "saved"), ("pt_data_worker", "forkserver", "saved"), ("another", "fork", "lost")]
+    {
+        let script = format!(r#"printf %s "$0" >train.py; exec python3 train.py {name} {method}"#);
+        let mut container = Container::start(&["sh", "-c", &script, TRAINING]);
         kill(container.entrypoint(), Signal::SIGTERM).unwrap();
 
         let (output, report) = container.end();
-        assert_eq!((output, report.ending), (vec![line.to_owned()], Ending::Signalled));
+        assert_eq!((output, report.ending), (vec![line.to_owned()], Ending::Signalled), "{name} {method}");
     }
 }
