@@ -38,6 +38,9 @@ use crate::removal::remove;
 /// Field manager in `metadata.managedFields`.
 const FIELD_MANAGER: &str = "hatrack-operator";
 
+/// The fields of a transition that the CRDs of a release lack.
+const NEWER_FIELDS: [&str; 2] = ["resources", "wornSince"];
+
 /// Carries out actions.
 #[derive(Clone)]
 pub struct Actor {
@@ -117,12 +120,7 @@ impl Actor {
             Action::Record(swap) => self.record(swap).await?,
             Action::SetStatus { binding, status } => {
                 let known = self.find(|world| world.binding(binding).cloned())?;
-                match self.set_status(action, &known, &json!(status), self.bindings(&known)).await {
-                    Err(ActionError::Rejected(failure)) if failure.is_too_large() => {
-                        self.set_status_of_full(action, &known, json!(status)).await?;
-                    }
-                    written => written?,
-                }
+                self.set_status_of_binding(action, &known, json!(status)).await?;
             }
             // The write of the policy's status, which was to copy the verdict, may have been skipped.
             Action::Unfinalize { binding } if probation::depends_on(&self.state().world, binding, Timestamp::now()) => {
@@ -192,6 +190,29 @@ impl Actor {
     fn bindings(&self, binding: &HatBinding) -> Api<Decoded<HatBinding>> {
         let namespace = binding.metadata.namespace.as_deref().unwrap_or_default();
         Api::namespaced(self.client.clone(), namespace)
+    }
+
+    /// A recorded transition has to reach the status, because devices and places are counted from there.
+    async fn set_status_of_binding(
+        &self,
+        action: &Action,
+        known: &HatBinding,
+        mut status: Value,
+    ) -> Result<(), ActionError> {
+        loop {
+            match self.set_status(action, known, &status, self.bindings(known)).await {
+                Err(ActionError::Rejected(failure)) if failure.is_too_large() => {
+                    return self.set_status_of_full(action, known, status).await;
+                }
+                Err(ActionError::Rejected(failure))
+                    if failure.reason() == Reason::UnknownField && remove_newer_fields(&mut status) =>
+                {
+                    let binding = known.name_any();
+                    tracing::warn!(binding, error = %failure, hint = failure.hint(), "writing a status without its newer fields");
+                }
+                written => return written,
+            }
+        }
     }
 
     /// Applies a status, if the object still has the known version.
@@ -471,6 +492,13 @@ impl Actor {
         self.cache.update_own(|state| _ = K::forget(state, key));
         Ok(existed)
     }
+}
+
+/// Returns whether it had any.
+fn remove_newer_fields(status: &mut Value) -> bool {
+    let Some(fields) = status.as_object_mut() else { return false };
+
+    NEWER_FIELDS.iter().filter_map(|name| fields.remove(*name)).count() > 0
 }
 
 /// The fields that identify an object in a server-side apply.

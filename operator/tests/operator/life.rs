@@ -141,3 +141,21 @@ async fn status_of_hat_and_policy_counts_wearers() {
     };
     soon("a life", until(&bench.hats(), &hat, over)).await;
 }
+
+/// The bindings have the long term that the hat had at first, so nothing ends by itself.
+#[tokio::test]
+async fn bindings_that_overlap_for_a_whole_term_are_followed_by_the_cooldown() {
+    let (bench, _operator) = Bench::shared().await;
+    let hat = bench.hat(json!({"termSeconds": 86_400, "throttles": {"cooldownSeconds": 86_400}})).await;
+    let first = bench.phase(&bench.ask(&hat, "ada").await, Phase::Active).await;
+    let second = bench.phase(&bench.ask(&hat, "ada").await, Phase::Active).await;
+    assert_eq!(second.status.as_ref().unwrap().worn_since, first.status.as_ref().unwrap().bound_at);
+
+    bench.release(&first).await;
+    let shorter = Patch::Merge(json!({"spec": {"termSeconds": 1}}));
+    bench.hats().patch(&hat, &PatchParams::default(), &shorter).await.unwrap();
+
+    let third = bench.ask(&hat, "ada").await;
+    let is_bridged = |binding: &HatBinding| held(binding).is_some_and(|(_, why)| why.contains("without a pause"));
+    bench.until(&third, "the cooldown after an overlap", is_bridged).await;
+}

@@ -11,11 +11,12 @@ use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::api::rbac::v1::{ClusterRole, Role};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
-use kube::{Api, Client};
+use kube::{Api, Resource, ResourceExt};
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::time::{Duration, sleep};
 
-use crate::cluster::{Bench, Cluster, MANIFESTS, gone, phase_of, until};
+use crate::cluster::{Bench, Cluster, MANIFESTS, gone, held, phase_of, until};
 use crate::program::PROGRAM;
 
 #[test]
@@ -164,28 +165,52 @@ fn lasting(mut object: Value) -> Value {
 }
 
 /// Removes a field from a CRD, as if it were older than the operator, and waits until the API server refuses that field.
-async fn unlearn_new_hats(admin: &Client) {
-    let place = "/spec/versions/0/schema/openAPIV3Schema/properties/status/properties/newHats";
-    let removal = serde_json::from_value(json!([{"op": "remove", "path": place}])).unwrap();
-    let definitions: Api<CustomResourceDefinition> = Api::all(admin.clone());
-    let patch = Patch::Json::<()>(removal);
-    definitions.patch("hatpolicies.society.zeta.io", &PatchParams::default(), &patch).await.unwrap();
-    let policies: Api<HatPolicy> = Api::all(admin.clone());
-    let hat = json!({"name": "a", "createdAt": "2026-01-01T00:00:00Z"});
-    let object = json!({"apiVersion": "society.zeta.io/v1alpha1", "kind": "HatPolicy", "status": {"newHats": [hat]}});
+async fn unlearn<K>(api: Api<K>, name: &str, field: &str, value: Value)
+where
+    K: Resource<DynamicType = ()> + Clone + DeserializeOwned + std::fmt::Debug,
+{
+    let place = format!("/spec/versions/0/schema/openAPIV3Schema/properties/status/properties/{field}");
+    let patch = Patch::Json::<()>(serde_json::from_value(json!([{"op": "remove", "path": place}])).unwrap());
+    let definitions: Api<CustomResourceDefinition> = Api::all(api.clone().into_client());
+    definitions.patch(&format!("{}.society.zeta.io", K::plural(&())), &PatchParams::default(), &patch).await.unwrap();
+
+    let object = json!({"apiVersion": K::api_version(&()), "kind": K::kind(&()), "status": {field: value}});
     let parameters = PatchParams { dry_run: true, ..PatchParams::apply("test") };
+    let is_unknown = |error: kube::Error| error.to_string().contains("field not declared in schema");
     let refused = async {
-        while policies.patch_status("default", &parameters, &Patch::Apply(&object)).await.is_ok() {
+        while !api.patch_status(name, &parameters, &Patch::Apply(&object)).await.is_err_and(is_unknown) {
             sleep(Duration::from_millis(50)).await;
         }
     };
     soon("that the field is unknown", refused).await;
 }
 
+/// A binding whose record is written, but not its status, would leave its place to the next.
+#[tokio::test]
+async fn operator_with_older_crds_counts_a_binding_whose_status_has_a_new_field() {
+    let cluster = Cluster::new().await;
+    let operator = cluster.operator().start(cluster.plane.folder());
+    let bench = Bench::in_cluster(&cluster).await;
+    let hat = bench.hat(json!({"maxWearers": 2})).await;
+    let first = bench.phase(&bench.ask(&hat, "ada").await, Phase::Active).await;
+
+    let as_admin = Api::<HatBinding>::namespaced(cluster.plane.admin().await.unwrap(), &first.namespace().unwrap());
+    unlearn(as_admin, &first.name_any(), "wornSince", json!("2026-01-01T00:00:00Z")).await;
+    let second = bench.ask(&hat, "ada").await;
+    let line = operator.says("field not declared in schema").await;
+    assert!(line["hint"].as_str().unwrap().contains("hatrack manifests crds"), "{line}");
+
+    let third = bench.ask(&hat, "bob").await;
+    let third = bench.until(&third, "an answer", |it| it.status.is_some()).await;
+    assert_eq!(held(&third).unwrap().0, "MaxWearers");
+    bench.phase(&second, Phase::Active).await;
+}
+
 #[tokio::test]
 async fn operator_with_older_crds_works_and_reports_them() {
     let cluster = Cluster::new().await;
-    unlearn_new_hats(&cluster.plane.admin().await.unwrap()).await;
+    let policies = Api::<HatPolicy>::all(cluster.plane.admin().await.unwrap());
+    unlearn(policies, "default", "newHats", json!([{"name": "a", "createdAt": "2026-01-01T00:00:00Z"}])).await;
     let operator = cluster.operator().start(cluster.plane.folder());
     let bench = Bench::in_cluster(&cluster).await;
     let hat = bench.hat(json!({})).await;
