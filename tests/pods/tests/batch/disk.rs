@@ -30,12 +30,20 @@ pub async fn size_share_and_a_full_disk_stop_runs_and_keep_results(lab: &mut Lab
     lab.expect("ada", "hatrack submit plain --name copy --no-files --after sparse --from sparse -- true", 0, &[]);
     lab.ends("copy", "Failed", &["has no room for them"]).await;
 
+    for (hat, cache) in [("rich", "Wearer"), ("loader", "Hat")] {
+        lab.add_hat(hat, &json!({}), &json!({"cache": cache}));
+        lab.expect("ada", &format!("hatrack run {hat} --no-files -- touch /cache/of-{cache}"), 0, &[]);
+    }
+    lab.expect("bob", "hatrack run loader --no-files -- ls /cache", 0, &["of-Hat"]);
+    let cached = || lab.on(2, "find /var/lib/hatrack-store/volume -name 'of-*' -printf %f");
+
     // Half of the disk is the share of a wearer.
     lab.up("greedy", &format!("plain --no-files -- {}", writes(SMALL_DISK / 2))).await;
     lab.expect("ada", "hatrack release greedy", 0, &[]);
     lab.ends("greedy", "Cancelled", &[]).await;
     let refused = "hatrack run plain --no-files -- true; true";
     lab.until("ada", refused, |text| text.contains("used up its share")).await;
+    assert_eq!(cached(), "of-Hat");
     lab.expect(
         "ada",
         "echo new >file; hatrack submit plain -- true",
@@ -59,6 +67,7 @@ pub async fn size_share_and_a_full_disk_stop_runs_and_keep_results(lab: &mut Lab
 
     lab.expect("ada", "hatrack run plain --no-files -- true", 128, &["the disk of its machine is full"]);
     lab.expect("ada", "hatrack fetch outgrown big && du --apparent-size -m big", 0, &["20\tbig"]);
+    lab.until("admin", "true", |_| cached().is_empty()).await;
     lab.expect("bob", "hatrack runs remove flood", 0, &[]);
     lab.until("ada", refused, |text| text.contains("ok: ended with 0")).await;
 }

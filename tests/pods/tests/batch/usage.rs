@@ -1,6 +1,6 @@
 //! What people do with submitted runs.
 
-use hatrack_testbed::{Downloads, Image};
+use hatrack_testbed::{Downloads, Image, Program};
 use serde_json::json;
 
 use crate::lab::{Lab, WAITS};
@@ -44,7 +44,7 @@ pub async fn array_takes_its_turns_without_the_laptop(lab: &mut Lab) {
     let ask = format!("{{ printf '%s\\n' '{hello}' '{ready}' '{call}'; sleep 2; }} | hatrack mcp");
     lab.until("ada", &ask, |text| text.contains("sweep-2") && text.contains("Failed")).await;
 
-    let top = hatrack_testbed::Program::start(&mut lab.shell("ada", "exec hatrack top --plain >&2"));
+    let top = Program::start(&mut lab.shell("ada", "exec hatrack top --plain >&2"));
     top.says("nodes ready").await;
     lab.expect("ada", "hatrack submit plain --name seen --no-files -- false", 0, &[]);
     top.says("Failed with 1").await;
@@ -213,7 +213,8 @@ pub async fn container_has_what_its_hat_lists(lab: &mut Lab) {
         &json!({}),
         &json!({"datasets": [{"name": "set", "claim": "shared", "writable": true}], "maxFiles": "1Mi"}),
     );
-    let rich = json!({"datasets": [{"name": "set", "claim": "shared"}], "secrets": ["team"], "cache": "Wearer", "exec": true, "volume": "private"});
+    let rich = json!({"datasets": [{"name": "set", "claim": "shared"}], "secrets": ["team"], "cache": "Wearer", "exec": true, "volume": "private",
+        "imagePullSecrets": ["registry"]});
     lab.add_hat("rich", &json!({}), &rich);
 
     lab.expect("bob", "truncate -s 2M big; hatrack submit loader -- true", 1, &["limit of 1 MiB"]);
@@ -231,6 +232,16 @@ pub async fn container_has_what_its_hat_lists(lab: &mut Lab) {
     lab.expect("ada", "hatrack exec full -- sh -c 'cat set; echo oh >&2; exit 7'", 7, &["images", "oh"]);
     lab.expect("ada", "script -qefc 'hatrack exec -it full -- sh -c \"test -t 0 && exit 6\"' /dev/null", 6, &[]);
     lab.expect("bob", "hatrack exec full -- id", 1, &["is not yours"]);
+    let pull_secrets = format!("kubectl get {} -o 'jsonpath={{.spec.imagePullSecrets[*].name}}'", lab.pod("full"));
+    assert_eq!(lab.admin(&pull_secrets), "registry");
+
+    let serves =
+        "exec hatrack exec full --port 0:8080 -- busybox httpd -f -p 127.0.0.1:8080 -h /datasets/set 2>../ports";
+    let server = Program::start(&mut lab.shell("ada", serves));
+    let asks = "curl -s http://$(grep -o '127.0.0.1:[0-9]*' ../ports | head -1)/set";
+    lab.until("ada", asks, |text| text.contains("images")).await;
+    drop(server);
+
     lab.expect(
         "ada",
         &format!("kubectl exec {} -c files -- id", lab.pod("full")),

@@ -57,6 +57,8 @@ pub async fn run_is_told_when_it_starts_or_that_it_never_does(lab: &mut Lab) {
     let first = lab.up("ada", &format!("nvidia --for 20m -- {WAITS}")).await;
     let next = next_wearer(lab).await;
     next.program.says("start of nvidia: about ").await;
+    let detached = "hatrack run nvidia --name last --no-files --detach -- true && hatrack release last";
+    lab.expect("ada", detached, 0, &["start of nvidia: about "]);
     first.program.signal(Signal::SIGINT);
     first.ends(&[143], "the hat was taken off").await;
     next.ends(&[0], "ended with 0").await;

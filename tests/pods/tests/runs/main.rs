@@ -21,6 +21,7 @@ fn main() -> ExitCode {
         usage::files_go_there_and_results_come_back,
         usage::long_transfers_show_their_progress,
         usage::terminal_and_port_reach_the_command,
+        usage::run_warns_of_a_certificate_that_ends_before_its_term,
         usage::detached_run_has_a_log_for_its_wearer_alone,
         usage::each_wearer_has_a_folder_of_the_volume,
         usage::cosigners_sign_the_command,

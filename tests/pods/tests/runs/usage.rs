@@ -82,6 +82,15 @@ pub async fn terminal_and_port_reach_the_command(lab: &mut Lab) {
     assert_eq!(child.wait().unwrap().code(), Some(5));
 }
 
+pub async fn run_warns_of_a_certificate_that_ends_before_its_term(lab: &mut Lab) {
+    lab.add_person("guest", "--wear plain --ttl 30m", "plain").await;
+
+    let warning = "which would stop this run";
+    lab.expect("guest", "hatrack run plain --no-files -- true", 0, &[warning]);
+    assert!(!lab.expect("guest", "hatrack run plain --no-files --for 5m -- true", 0, &[]).contains(warning));
+    lab.admin("hatrack person remove guest");
+}
+
 pub async fn detached_run_has_a_log_for_its_wearer_alone(lab: &mut Lab) {
     lab.expect("ada", &format!("hatrack run plain --name night --detach -- {WAITS} 2>/dev/null"), 0, &["night"]);
     assert_eq!(lab.admin("kubectl get hatbinding night -o 'jsonpath={.spec.heartbeat}'"), "");
