@@ -94,8 +94,8 @@ mod tests {
         let amounts = |written| serde_json::from_value::<Reserved>(written).unwrap().resources(1000);
 
         assert_eq!(amounts(json!({})), Resources::new(1500, 512 << 20));
-        assert_eq!(amounts(json!({"cpu": 2})), Resources::new(2000, 512 << 20));
-        assert_eq!(amounts(json!({"cpu": "0", "memory": "4Gi"})), Resources::new(0, 4 << 30));
-        assert_eq!(amounts(json!({"cpu": "1500m", "memory": "lots"})), Resources::new(1500, i64::MAX));
+        assert_eq!(amounts(json!({"cpu": 2})), Resources::new(3000, 512 << 20));
+        assert_eq!(amounts(json!({"cpu": "0", "memory": "4Gi"})), Resources::new(1000, 4 << 30));
+        assert_eq!(amounts(json!({"cpu": "1500m", "memory": "lots"})), Resources::new(2500, i64::MAX));
     }
 }
