@@ -5,7 +5,7 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::hat::Authority;
+use crate::authority::Authority;
 use crate::patterns;
 use crate::resources::Resources;
 use crate::run::Run;

@@ -7,6 +7,7 @@
 
 pub mod access;
 pub mod agent;
+mod authority;
 pub mod batch;
 pub mod build;
 pub mod cluster_node;
