@@ -40,7 +40,8 @@ async fn wearer_on_probation_gets_no_authority_by_asking_again() {
 
             let policy = HatPolicy::new("default", office.policy().await.spec);
             fs::write(office.file("policy.json"), json!(policy).to_string()).unwrap();
-            office.ok("admin", "kubectl replace --force --filename policy.json").await;
+            office.ok("admin", "kubectl delete validatingadmissionpolicy hatrack-limits").await;
+            office.until("admin", "kubectl replace --force --filename policy.json", 0).await;
         })
         .await;
     office.ok("bob", "hatrack wear executor --name w3").await;

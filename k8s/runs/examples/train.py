@@ -44,7 +44,9 @@ def main() -> None:
         print(f"resumed at step {step}")
 
     # With a generator of its own, the loader takes none of the model's random numbers.
-    batches = torch.utils.data.DataLoader(Batches(), batch_size=None, sampler=range(step, steps), num_workers=2, generator=torch.Generator())
+    batches = torch.utils.data.DataLoader(
+        Batches(), batch_size=None, sampler=range(step, steps), num_workers=2, generator=torch.Generator()
+    )
 
     for inputs in batches:
         if stopping.is_set():
