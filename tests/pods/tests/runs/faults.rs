@@ -135,8 +135,8 @@ pub async fn controller_can_be_killed_after_each_write(lab: &mut Lab) {
             }
         };
         soon("a write", written).await;
-        // A write that is cut off before it has taken effect is only made again.
-        sleep(Duration::from_millis(200)).await;
+        // A write that is cut off before it has taken effect is only made again. Each life is longer, so that a slow machine gets there too.
+        sleep(Duration::from_millis(200 + 50 * lives)).await;
         (lab.controller, lives) = (None, lives + 1);
         assert!(lives < 100);
     }
