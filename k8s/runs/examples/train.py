@@ -14,7 +14,7 @@ import torch
 CHECKPOINT = Path("ckpt/last.pt")
 
 
-class Batches(torch.utils.data.Dataset[torch.Tensor]):
+class Batches:
     """The inputs of each step. They are the same after an interruption."""
 
     def __getitem__(self, step: int) -> torch.Tensor:
