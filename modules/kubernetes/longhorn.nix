@@ -10,9 +10,10 @@ let
   cfg = config.hatrack.longhorn;
   inherit (config.hatrack) k3s;
 
-  hasOneCopy =
-    cfg.replicas == 1
-    || lib.count (host: host.stores or false) (lib.attrValues config.hatrack.cluster.hosts) == 1;
+  # A host that `mkCluster` has not made knows of no other.
+  storers = lib.count (host: host.stores or false) (lib.attrValues config.hatrack.cluster.hosts);
+  # With more, each volume would stay degraded for good.
+  replicas = if storers == 0 then cfg.replicas else lib.min cfg.replicas storers;
 
   preflight = pkgs.writeShellApplication {
     name = "hatrack-longhorn-preflight";
@@ -59,7 +60,7 @@ in
     replicas = mkOption {
       type = types.ints.between 1 10;
       default = 2;
-      description = "Number of machines that store a copy of each volume.";
+      description = "Number of machines that store a copy of each new volume. It is lowered to the number of storage machines.";
     };
   };
 
@@ -144,8 +145,8 @@ in
               defaultDataPath = cfg.dataPath;
             }
             # By default, Longhorn blocks the drain of a machine that has the last replica of a volume.
-            // lib.optionalAttrs hasOneCopy { nodeDrainPolicy = "allow-if-replica-is-stopped"; };
-            persistence.defaultClassReplicaCount = cfg.replicas;
+            // lib.optionalAttrs (replicas == 1) { nodeDrainPolicy = "allow-if-replica-is-stopped"; };
+            persistence.defaultClassReplicaCount = replicas;
           };
         };
       };

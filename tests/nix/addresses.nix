@@ -112,6 +112,16 @@ let
         phones = false;
       };
 
+    "a volume has no more replicas than there are storage machines" =
+      let
+        longhorn = {
+          enable = true;
+          replicas = 3;
+        };
+        chart = (cluster { inherit longhorn; }).server.services.k3s.manifests.longhorn.content;
+      in
+      (builtins.fromJSON chart.spec.valuesContent).persistence.defaultClassReplicaCount == 1;
+
     "no image is built by default" =
       imported plain.server ++ imported plain.worker == [ ] && !applies plain.server;
     "each node imports the images if one host has AI agents" =
