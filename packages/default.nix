@@ -52,12 +52,13 @@ final: _prev: {
 
   hatrack-operator-image = final.callPackage ./image.nix { program = final.hatrack-operator; };
 
-  # With a shell, for agents that are scripts. The store gives the entry point to the runs of its node.
+  # With a shell, for agents that are scripts. The store gives the entry point to the runs of its node, and ssh leads runs to phones.
   hatrack-image = final.callPackage ./image.nix {
     program = final.hatrack;
     tools = [
       final.busybox
       final.hatrack-entrypoint
+      final.openssh
     ];
   };
 

@@ -93,7 +93,7 @@ register_machines() {
   # A real machine has these facts from NVML and from its adb server.
   kubectl get clusternode gpu-1 --output json | jq '.status.devices[].capacity.memory.value = "80Gi"' | replace_status || return
   kubectl get clusternode phones-1 --output json | jq '.status |= (
-    (.devices[] | select(.class == "phone")).health = {state: "Ready", reason: "AdbDevice"}
+    (.devices[] | select(.class == "phone")) |= (.health = {state: "Ready", reason: "AdbDevice"} | .attributes.cleanup = {bool: true})
     | .summary.phones |= (split("/")[1] | "\(.)/\(.)")
     | (.conditions[] | select(.type == "DevicesHealthy")) += {status: "True", reason: "AllReady", message: ""})' | replace_status
 }

@@ -15,6 +15,7 @@ use tokio::sync::{Notify, watch};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::timeout;
 
+use crate::cleanup::{Claims, Cleaner, States};
 use crate::client::ApiServer;
 use crate::clock::Clock;
 use crate::config::{Config, Enrollment};
@@ -116,6 +117,8 @@ struct Wiring {
     save: watch::Sender<SaveStatus>,
     wear: watch::Sender<WearStatus>,
     certificate: watch::Sender<CertificateStatus>,
+    claims: watch::Sender<Option<Claims>>,
+    cleanup: watch::Sender<States>,
 }
 
 impl Wiring {
@@ -137,12 +140,19 @@ impl Wiring {
             save: watch::Sender::default(),
             wear: watch::Sender::default(),
             certificate: watch::Sender::default(),
+            claims: watch::Sender::default(),
+            cleanup: watch::Sender::default(),
         }
     }
 
     /// Starts all tasks. The state writer is separate, because it has to end after the others.
     fn start(&self, tasks: &mut JoinSet<()>, listener: TcpListener, view: &Arc<View>) -> JoinHandle<()> {
         let file = StateFile::of(&self.config.state_dir);
+        let cleaner =
+            Cleaner::new(&self.config, self.claims.subscribe(), self.observations.subscribe(), self.cleanup.clone());
+        if let Some(cleaner) = cleaner {
+            tasks.spawn(cleaner.run());
+        }
         tasks.spawn(self.observer(file.load()).run());
         tasks.spawn(Reflector::new(&self.config, self.node.clone(), Arc::clone(&self.server)).run());
         tasks.spawn(self.lease_renewer().run());
@@ -165,7 +175,14 @@ impl Wiring {
             nvml_measurements: self.metrics.cards.nvml.clone(),
             batteries: self.metrics.batteries.readings.clone(),
         };
-        Observer::new(&self.config, saved, self.node.clone(), Arc::clone(&self.rescan), outputs)
+        Observer::new(
+            &self.config,
+            saved,
+            self.node.clone(),
+            Arc::clone(&self.rescan),
+            self.cleanup.subscribe(),
+            outputs,
+        )
     }
 
     fn certificate_manager(&self, enrollment: Enrollment) -> CertificateManager {
@@ -200,8 +217,9 @@ impl Wiring {
             node: self.node.subscribe(),
             observations: self.observations.subscribe(),
             lease: self.lease.subscribe(),
+            cleanup: self.cleanup.subscribe(),
         };
-        Wearer::new(&self.config, inputs, Arc::clone(&self.clock), self.wear.clone())
+        Wearer::new(&self.config, inputs, Arc::clone(&self.clock), self.wear.clone(), self.claims.clone())
     }
 
     fn publisher(&self) -> Publisher {

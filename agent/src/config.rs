@@ -9,6 +9,7 @@ use hatrack_api::cluster_node::{Class, Expects, GpuAllocator, InvalidName, Profi
 use hatrack_api::enrollment::{MIN_LIFETIME, SIGNER};
 use hatrack_discover::host::hardware_id::Given;
 use hatrack_discover::intended::Intended;
+use hatrack_discover::phone::adb::network::Address;
 use hatrack_discover::phone::battery::{InvalidLimits, Limits};
 use hatrack_discover::root::Root;
 pub use hatrack_service::Period;
@@ -52,6 +53,10 @@ pub enum ConfigError {
     Tunnel(String, u16),
     #[error("nvidia-cdi-file is `{}`, but the agent reads only JSON", .0.display())]
     CdiFile(PathBuf),
+    #[error("`adb.phones` is set, but this machine has no adb server")]
+    NoAdbServer,
+    #[error("`{0}` cannot be one of cleanup.folders")]
+    CleanupFolder(String),
     #[error(transparent)]
     Battery(#[from] InvalidLimits),
 }
@@ -78,6 +83,8 @@ impl ConfigError {
             Self::Backoff { .. } => "increase backoff.max, or remove it",
             Self::Tunnel(..) => "set tunnel.address to a host name or an IP address, and tunnel.port to that of sshd",
             Self::CdiFile(_) => "let `nvidia-ctk cdi generate` write a file that ends with .json, or remove the key",
+            Self::NoAdbServer => "set adb.server, usually to 127.0.0.1:5037",
+            Self::CleanupFolder(_) => "name a folder of the phone by its whole path, such as /sdcard/Download",
             Self::Battery(_) => "correct these keys of [battery], or remove them",
         }
     }
@@ -131,6 +138,7 @@ pub struct Config {
     pub backoff: BackoffLimits,
     pub nvml: Nvml,
     pub adb: Adb,
+    pub cleanup: Cleanup,
     pub battery: Limits,
     /// Reasons that are no fault, by the name of the device, or by `"*"` for all devices: `gpu-0000-01-00-0 =
     /// ["PcieLinkNarrow"]`.
@@ -166,6 +174,7 @@ impl Default for Config {
             backoff: BackoffLimits::default(),
             nvml: Nvml::default(),
             adb: Adb::default(),
+            cleanup: Cleanup::default(),
             battery: Limits::default(),
             intended: Intended::default(),
             wear: Wear::default(),
@@ -354,11 +363,15 @@ pub enum NvmlMode {
 }
 
 /// The adb server.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
 pub struct Adb {
     /// Address of the adb server. Default: `127.0.0.1:5037` on a phone orchestrator, none on other classes.
     pub server: Option<SocketAddr>,
+    /// Addresses of phones on the network, such as `["10.0.0.7", "10.0.0.8:5556"]`. The agent keeps them connected.
+    pub phones: Vec<Address>,
+    /// Time between two attempts to connect one of `phones`.
+    pub reconnect: Period,
     /// How long the adb server may take to answer.
     pub deadline: Period,
     /// How long a phone may take to answer.
@@ -373,10 +386,37 @@ impl Default for Adb {
     fn default() -> Self {
         Self {
             server: None,
+            phones: Vec::new(),
+            reconnect: Period::from_secs(5),
             deadline: Period::from_secs(5),
             phone_deadline: Period::from_secs(10),
             phone_check: Period::from_secs(30),
             check: Period::from_secs(30),
+        }
+    }
+}
+
+/// How phones are cleaned after a hat with `cleanPhones`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
+pub struct Cleanup {
+    /// The folders of a phone from which new files are removed. Each must exist on all phones.
+    pub folders: Vec<String>,
+    /// A further line for the shell of each phone, such as `pm clear com.android.chrome`. The clean-up fails unless it ends with 0.
+    pub command: Option<String>,
+    /// How long it may take to record or to clean one phone.
+    pub deadline: Period,
+    /// Time between two attempts after a failure.
+    pub retry: Period,
+}
+
+impl Default for Cleanup {
+    fn default() -> Self {
+        Self {
+            folders: vec!["/data/local/tmp".to_owned()],
+            command: None,
+            deadline: Period::from_secs(300),
+            retry: Period::from_secs(30),
         }
     }
 }
@@ -494,6 +534,13 @@ impl Config {
         let class = self.class.ok_or(ConfigError::NoClass)?;
         if class == Class::PhoneOrchestrator && self.adb.server.is_none() {
             self.adb.server = Some(DEFAULT_ADB_SERVER);
+        }
+        if !self.adb.phones.is_empty() && self.adb.server.is_none() {
+            return Err(ConfigError::NoAdbServer);
+        }
+        let is_folder = |path: &&String| path.starts_with('/') && !path.trim_matches('/').is_empty();
+        if let Some(wrong) = self.cleanup.folders.iter().find(|path| !is_folder(path)) {
+            return Err(ConfigError::CleanupFolder(wrong.clone()));
         }
         if let Some(enrollment) = &self.enrollment {
             if self.api.is_named() {
@@ -666,6 +713,20 @@ mod tests {
         assert_eq!(address("address = 'fd00::2'").as_deref(), Some("fd00::2"));
         for wrong in ["address = 'box:22'", "address = '-oProxyCommand'", "address = ''", "port = 0"] {
             assert_eq!(address(wrong), None, "{wrong}");
+        }
+    }
+
+    #[test]
+    fn phones_need_a_server_and_a_cleanup_needs_folders() {
+        let problem = |text: &str| {
+            let config = Config::parse(&format!("name = 'a'\nclass = 'worker'\n{text}")).unwrap();
+            config.complete().err().map(|error| error.to_string()).unwrap_or_default()
+        };
+
+        assert_eq!(problem("adb = {server = '127.0.0.1:1', phones = ['10.0.0.7']}"), "");
+        assert!(problem("adb.phones = ['10.0.0.7']").contains("no adb server"));
+        for folder in ["/", "tmp", "-delete"] {
+            assert!(problem(&format!("cleanup.folders = ['{folder}']")).contains("cleanup.folders"), "{folder}");
         }
     }
 }

@@ -34,6 +34,7 @@
 
 mod agent;
 mod arguments;
+mod cleanup;
 mod client;
 mod clock;
 mod config;

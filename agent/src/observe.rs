@@ -11,6 +11,7 @@ mod sources;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures::future::OptionFuture;
 use hatrack_api::cluster_node::Device;
 use hatrack_discover::doubt::Doubt;
 use hatrack_discover::gauges::measurement::Measurements;
@@ -27,6 +28,7 @@ use tokio::time::{sleep, timeout};
 use self::cdi::Cdi;
 use self::debounce::Debounce;
 use self::sources::Sources;
+use crate::cleanup::States;
 use crate::config::{Config, Discovery, NvmlMode};
 use crate::metrics::Scans;
 use crate::node_store::{CachedNode, NodeStore};
@@ -50,7 +52,7 @@ const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 #[derive(Debug, PartialEq)]
 pub struct Observation {
     pub state: State,
-    /// The inventory after the owner's declarations and the check of the CDI file, if either is configured. The state
+    /// The inventory after the owner's declarations, the check of the CDI file and the clean-up of phones, if one of them applies. The state
     /// keeps what was found, so that a finding returns when its declaration is removed.
     pub as_intended: Option<Inventory>,
     /// The sources that have not answered since the agent started. Their facts are missing.
@@ -89,6 +91,10 @@ pub struct Observer {
     /// The names in `intended` that no device had at the last scan.
     strangers: Vec<String>,
     cdi: Cdi,
+    /// `None` without an adb server.
+    cleanup: Option<watch::Receiver<States>>,
+    /// The phones that had failed at the last scan.
+    not_cleaned: States,
     /// Whether the next scan is due after [`REPAIR_PASS`].
     awaits_repair: bool,
     sources: Sources,
@@ -102,7 +108,14 @@ pub struct Observer {
 
 impl Observer {
     /// `saved` is the content of the state file; `rescan` triggers a scan.
-    pub fn new(config: &Config, saved: Option<State>, node: NodeStore, rescan: Arc<Notify>, outputs: Outputs) -> Self {
+    pub fn new(
+        config: &Config,
+        saved: Option<State>,
+        node: NodeStore,
+        rescan: Arc<Notify>,
+        cleanup: watch::Receiver<States>,
+        outputs: Outputs,
+    ) -> Self {
         let root = Arc::new(root(config));
         let nvml = saved.as_ref().and_then(|state| nvml_report_of_this_boot(state, &root));
         let sources = Sources::open(config, nvml.clone(), rescan, outputs.batteries.clone());
@@ -115,6 +128,8 @@ impl Observer {
             intended: config.intended.clone(),
             strangers: Vec::new(),
             cdi: Cdi::new(config),
+            cleanup: config.adb.server.map(|_| cleanup),
+            not_cleaned: States::default(),
             awaits_repair: false,
             sources,
             names: names.unwrap_or_default(),
@@ -149,9 +164,12 @@ impl Observer {
         let named = node.wait_for(|node| self.names_are_new && published_devices(node, ours).is_some());
         let full_pass = self.timing.full_pass.get();
         let idle = if self.awaits_repair { full_pass.min(REPAIR_PASS) } else { full_pass };
+        let cleanup =
+            self.cleanup.as_mut().map(|states| states.wait_for(|states| states.failures() != self.not_cleaned));
 
         tokio::select! {
             cause = self.sources.next(idle) => cause,
+            Some(Ok(_)) = OptionFuture::from(cleanup) => "adb",
             Ok(_) = named => "names",
         }
     }
@@ -215,7 +233,7 @@ impl Observer {
         self.nvml.clone_from(&nvml);
         self.cdi.list_usable(&inventory.devices, &answers.nvml);
 
-        let is_amended = !self.intended.is_empty() || self.cdi.is_checked();
+        let is_amended = !self.intended.is_empty() || self.cdi.is_checked() || self.cleanup.is_some();
         let as_intended = is_amended.then(|| self.amended(inventory.clone(), answers));
         let state = State { names, names_are_new: self.names_are_new, inventory, nvml };
         let fresh = Observation { state, as_intended, awaited };
@@ -234,6 +252,11 @@ impl Observer {
         self.intended.apply(&mut inventory.devices, &answers.adb);
         self.cdi.check(&mut inventory.devices);
         self.intended.apply(&mut inventory.devices, &answers.adb);
+
+        if let Some(states) = self.cleanup.as_ref().map(watch::Receiver::borrow) {
+            states.mark(&mut inventory.devices);
+            self.not_cleaned = states.failures();
+        }
 
         let strangers: Vec<_> = self.intended.strangers(&inventory.devices).map(str::to_owned).collect();
         for device in strangers.iter().filter(|name| !self.strangers.contains(name)) {

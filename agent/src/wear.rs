@@ -14,6 +14,7 @@
 //! | [`targets`] | starts and stops the targets ([`target`]) over D-Bus ([`systemd`], [`unit_signals`]) |
 //! | [`service_files`] | the files that the services of hats read ([`files`]) |
 //! | [`holds`] | keeps a hat from counting as stopped while its tunnel is open or its container runs |
+//! | [`claims`] | tells the [clean-up](crate::cleanup) which phones are in use |
 //! | [`report`] | `status.worn`, with commands for people ([`manager`]) |
 //!
 //! Each pass compares everything, so a lost signal or a restart loses nothing.
@@ -21,6 +22,7 @@
 //! Hats keep running when the agent ends: an update of the agent must not stop them, and at a shutdown systemd stops
 //! the targets.
 
+mod claims;
 mod desired;
 mod files;
 mod holds;

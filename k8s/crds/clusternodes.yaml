@@ -331,6 +331,10 @@ spec:
                       maxLength: 64
                       minLength: 1
                       type: string
+                    cleanPhones:
+                      description: True if the hat had `cleanPhones` when it was assigned.
+                      nullable: true
+                      type: boolean
                     devices:
                       description: Names of the wearer's devices.
                       items:
@@ -391,7 +395,7 @@ spec:
                       nullable: true
                       type: string
                     tunnelKey:
-                      description: "`spec.tunnelKey` of the binding, while the hat has `tunnel`."
+                      description: "`spec.tunnelKey` of the binding, or the key of its run, while the hat has `tunnel`."
                       maxLength: 80
                       nullable: true
                       pattern: ^ssh-ed25519 [A-Za-z0-9+/]{68}$

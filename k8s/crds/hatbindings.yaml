@@ -334,6 +334,15 @@ spec:
                       noCache:
                         description: Whether each step runs although the cache has its result.
                         type: boolean
+                      node:
+                        description: >-
+                          Name of the only node on which the runner may be. It emulates each platform
+                          that is not its own.
+                        maxLength: 63
+                        minLength: 1
+                        nullable: true
+                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                        type: string
                       platforms:
                         description: >-
                           Platforms of the image. The runner is on a node of one of them, and emulates

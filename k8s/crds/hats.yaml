@@ -109,11 +109,38 @@ spec:
                     maxItems: 64
                     type: array
                 type: object
+              cleanPhones:
+                description: |-
+                  Whether the apps, temporary files, processes and forwards that a wearer has added to its phones are removed afterwards. A phone is not
+                  handed out again until that has succeeded. A change does not reach those who wear the hat already.
+                nullable: true
+                type: boolean
               description:
                 description: Purpose of the hat, for people.
                 maxLength: 4096
                 nullable: true
                 type: string
+              deviceLoss:
+                description: |-
+                  What happens when a device of a wearer is gone or unusable, as a phone is while it reboots. By default, the wearer loses the node and all
+                  its devices after `nodes.device-grace` of the operator.
+                nullable: true
+                properties:
+                  continueWithRest:
+                    description: >-
+                      Whether a wearer that has begun keeps the hat for as long as one of its devices
+                      is left. A device that returns is its own again.
+                    type: boolean
+                  graceSeconds:
+                    description: >-
+                      Seconds for which a device may be away. Defaults to `nodes.device-grace` of the
+                      operator.
+                    format: int64
+                    maximum: 86400.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                type: object
               maxWearers:
                 description: Maximum number of wearers at the same time. Unlimited if absent.
                 format: int64
@@ -516,8 +543,10 @@ spec:
               rule: "!has(self.tunnel) || !self.tunnel || (has(self.requirements) && has(self.requirements.devices) && self.requirements.devices.exists(d, d.class == 'phone'))"
             - message: "a hat with run needs termSeconds: a machine ends a run by it, also without the API server"
               rule: "!has(self.run) || (has(self.termSeconds) && self.termSeconds > 0)"
-            - message: "a container gets no phones: use tunnel instead of run, which brings them to the wearer's computer"
-              rule: "!has(self.run) || !has(self.requirements) || !has(self.requirements.devices) || self.requirements.devices.all(d, d.class != 'phone')"
+            - message: "a run reaches phones from another machine: set tunnel: true, and require no other devices"
+              rule: "!has(self.run) || !has(self.requirements) || !has(self.requirements.devices) || self.requirements.devices.all(d, d.class != 'phone') || (has(self.tunnel) && self.tunnel && self.requirements.devices.all(d, d.class == 'phone'))"
+            - message: "cleanPhones needs phones: add an entry with the class phone to requirements.devices"
+              rule: "!has(self.cleanPhones) || !self.cleanPhones || (has(self.requirements) && has(self.requirements.devices) && self.requirements.devices.exists(d, d.class == 'phone'))"
             - message: "a hat for builds has no requirements: a runner gets no devices, and goes to any node of its platform"
               rule: "!has(self.run) || !has(self.run.build) || !self.run.build || !has(self.requirements)"
             - message: "a hat with co-signers has no run.exec or run.cache: they would run what nobody has signed"

@@ -16,6 +16,7 @@ resources:
   - statuses.yaml
   - limits.yaml
   - run-inputs.yaml
+  - run-keys.yaml
   - changes.yaml
   - operator-approvals.yaml
   - operator-fence.yaml

@@ -17,17 +17,26 @@ spec:
   matchConditions:
     - name: by-the-controller
       expression: request.userInfo.username == 'system:serviceaccount:society-system:hatrack-runs'
+  variables:
+    - name: before
+      expression: "oldObject.metadata.?annotations.orValue({})"
+    - name: after
+      expression: "object.metadata.?annotations.orValue({})"
+    - name: addsOnlyTheKey
+      expression: >-
+        variables.after.all(name, name == 'society.zeta.io/tunnel-key' || name in variables.before) &&
+        variables.before.all(name, name == 'society.zeta.io/tunnel-key' || (name in variables.after && variables.after[name] == variables.before[name]))
   validations:
     - expression: oldObject.spec.?run.hasValue()
       message: "the controller of runs may delete only bindings with spec.run"
       reason: Forbidden
     - expression: >-
         request.operation == 'DELETE' ||
-        (oldObject.spec.?run.?batch.hasValue() && object.spec == oldObject.spec &&
+        ((oldObject.spec.?run.?batch.hasValue() || variables.addsOnlyTheKey) && object.spec == oldObject.spec &&
         object.metadata.?labels.orValue({}) == oldObject.metadata.?labels.orValue({}) &&
         object.metadata.?finalizers.orValue([]) == oldObject.metadata.?finalizers.orValue([]) &&
         object.metadata.?ownerReferences.orValue([]) == oldObject.metadata.?ownerReferences.orValue([]))
-      message: "the controller of runs may only annotate the binding of a submitted run"
+      message: "the controller of runs may only annotate the binding of a submitted run, and give any run the key of its tunnel"
       reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -17,7 +17,7 @@ rules:
     resources: [hatbindings]
     verbs: [get, list, watch, patch, delete]
   - apiGroups: [society.zeta.io]
-    resources: [hats, hatpolicies, hatswaps]
+    resources: [clusternodes, hats, hatpolicies, hatswaps]
     verbs: [get]
   # Kubernetes 1.36 asks for this, in the whole cluster, before it accepts the allocation of a claim.
   - apiGroups: [resource.k8s.io]
@@ -67,7 +67,11 @@ rules:
   - apiGroups: [rbac.authorization.k8s.io]
     resources: [roles, rolebindings]
     verbs: [get, create, patch, delete]
-  # The keys of wearers, and their own secrets.
+  # Lets a run reach the machine with its phones.
+  - apiGroups: [networking.k8s.io]
+    resources: [networkpolicies]
+    verbs: [get, create]
+  # The keys of wearers and of tunnels, and the wearers' own secrets.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get, create, patch]

@@ -28,6 +28,16 @@ in
       '';
     };
 
+    phones = mkOption {
+      type = types.listOf (types.strMatching "[]A-Za-z0-9.:[-]+");
+      default = [ ];
+      example = [
+        "10.0.0.7"
+        "10.0.0.8:5556"
+      ];
+      description = "Addresses of phones on the network, which the agent keeps connected. The default port is 5555.";
+    };
+
     port = mkOption {
       type = types.port;
       default = 5037;
@@ -55,7 +65,10 @@ in
     hatrack.adb.keyFile = lib.mkIf (config.hatrack.secrets.file != null) (
       lib.mkDefault config.sops.secrets.adb-key.path
     );
-    hatrack.agent.settings.adb.server = "127.0.0.1:${toString cfg.port}";
+    hatrack.agent.settings.adb = {
+      server = "127.0.0.1:${toString cfg.port}";
+      phones = lib.mkIf (cfg.phones != [ ]) cfg.phones;
+    };
 
     users.users.adb = {
       isSystemUser = true;

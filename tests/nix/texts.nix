@@ -354,7 +354,15 @@ let
     withDeployKey.config.systemd.units."hatrack-argocd-key.service".text;
 
   withTunnel = self.nixosConfigurations.phones-1.extendModules {
-    modules = [ { hatrack.tunnel.enable = true; } ];
+    modules = [
+      {
+        hatrack.adb.phones = [
+          "10.0.0.7"
+          "[fd00::8]:5556"
+        ];
+        hatrack.tunnel.enable = true;
+      }
+    ];
   };
   tunnel = {
     "tunnel/agent.json" = json withTunnel.config.hatrack.agent.settings;

@@ -27,6 +27,7 @@ pub struct Sources {
     asks_nvml: bool,
     adb: watch::Receiver<adb::View>,
     asks_adb: bool,
+    on_network: Vec<adb::network::Address>,
     tasks: JoinSet<()>,
 }
 
@@ -57,6 +58,13 @@ impl Sources {
                 let checking = adb::Checking { interval: config.adb.phone_check.get(), limits: config.battery };
                 let outputs = adb::client::Outputs { views, batteries };
                 tasks.spawn(adb::client::watch_with(server, timing, checking, outputs));
+                if !config.adb.phones.is_empty() {
+                    tasks.spawn(adb::network::keep_connected(
+                        server,
+                        config.adb.phones.clone(),
+                        config.adb.reconnect.get(),
+                    ));
+                }
                 adb
             }
             None => watch::channel(adb::View::NotAsked).1,
@@ -70,6 +78,7 @@ impl Sources {
             asks_nvml: false,
             adb,
             asks_adb: config.adb.server.is_some(),
+            on_network: config.adb.phones.clone(),
             tasks,
         }
     }
@@ -89,7 +98,10 @@ impl Sources {
 
     /// The newest reports of NVML and the adb server.
     pub fn answers(&mut self) -> Answers {
-        Answers { nvml: self.nvml.borrow_and_update().clone(), adb: self.adb.borrow_and_update().clone() }
+        let mut adb = self.adb.borrow_and_update().clone();
+        adb::network::add_silent(&mut adb, &self.on_network);
+
+        Answers { nvml: self.nvml.borrow_and_update().clone(), adb }
     }
 
     /// Waits for a trigger, at most `idle` with jitter. Returns the value of the metric label `cause`.

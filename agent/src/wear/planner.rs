@@ -11,6 +11,7 @@ use super::record::{End, Record, RecordFile, Renewed, Stage};
 use super::service_files::ServiceFiles;
 use super::target;
 use super::wearer_id::WearerId;
+use crate::cleanup::States;
 use crate::clock::{Clock, since_boot};
 use crate::lease::{LeaseStatus, Renewal};
 
@@ -44,6 +45,7 @@ impl Planner {
         records: &mut RecordFile,
         assigned: Option<Vec<HatAssignment>>,
         lease: &LeaseStatus,
+        cleanup: &States,
         clock: &Clock,
         files: &ServiceFiles,
     ) {
@@ -81,6 +83,10 @@ impl Planner {
             let mut desired = desired(Some(&assignment), ends, record, &lease);
             if matches!(desired, Desired::Wear { .. }) && needs_a_held_device(records, &assignment) {
                 desired = Desired::Wait { reason: "waiting for another hat to release its devices", until: None };
+            }
+            let is_live = record.is_some_and(|record| record.stage != Stage::Ended);
+            if matches!(desired, Desired::Wear { .. }) && !is_live && !cleanup.allow(&assignment) {
+                desired = Desired::Wait { reason: "waiting for its phones to be cleaned and recorded", until: None };
             }
             // An ended hat starts again only by a current assignment, not by an old one in its record.
             let has_ended = records.records.get(&uid).is_some_and(|record| record.stage == Stage::Ended);

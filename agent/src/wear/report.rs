@@ -12,6 +12,7 @@ use super::service_files::assigned_devices;
 use super::target::Units;
 use super::targets::Targets;
 use super::wearer_id::target_of;
+use crate::cleanup::States;
 use crate::observe::Observation;
 
 /// The schema's limit for a message.
@@ -24,13 +25,20 @@ pub fn worn(
     targets: &Targets,
     problems: &Problems,
     observation: Option<&Observation>,
+    cleanup: &States,
     now: &Time,
 ) -> Vec<WornHat> {
     let mut worn = Vec::new();
     let uids: Vec<String> = records.records.keys().cloned().collect();
     for (uid, record) in &mut records.records {
         let others: Vec<&str> = uids.iter().filter(|other| *other != uid).map(String::as_str).collect();
-        let (state, message) = state_and_message(record, &others, targets, problems.of(&record.assignment.name));
+        let shown = observation.map_or(&[][..], |observation| &observation.inventory().devices);
+        let (state, message) = match state_and_message(record, &others, targets, problems.of(&record.assignment.name)) {
+            (WornState::Stopped, _) if cleanup.hold(&record.assignment, shown) => {
+                (WornState::Stopping, "its phones are being cleaned".to_owned())
+            }
+            other => other,
+        };
         let message = with_missing_devices(message, observation, &record.assignment, state);
         let since = match &record.reported {
             Some((last, since)) if *last == state => since.clone(),

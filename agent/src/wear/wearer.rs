@@ -18,7 +18,8 @@ use super::problems::Problems;
 use super::record::{RecordStore, Stage};
 use super::service_files::ServiceFiles;
 use super::targets::Targets;
-use super::{WearStatus, holds, report};
+use super::{WearStatus, claims, holds, report};
+use crate::cleanup::{Claims, States};
 use crate::clock::{Clock, since_boot};
 use crate::config::Config;
 use crate::lease::LeaseStatus;
@@ -38,6 +39,7 @@ pub struct Inputs {
     pub node: watch::Receiver<CachedNode>,
     pub observations: watch::Receiver<Option<Arc<Observation>>>,
     pub lease: watch::Receiver<LeaseStatus>,
+    pub cleanup: watch::Receiver<States>,
 }
 
 /// Wears the hats that are assigned to this machine.
@@ -45,6 +47,7 @@ pub struct Wearer {
     inputs: Inputs,
     clock: Arc<Clock>,
     status: watch::Sender<WearStatus>,
+    claims: watch::Sender<Option<Claims>>,
     /// The longest wait after a problem.
     retry: Duration,
     store: RecordStore,
@@ -58,7 +61,13 @@ pub struct Wearer {
 }
 
 impl Wearer {
-    pub fn new(config: &Config, inputs: Inputs, clock: Arc<Clock>, status: watch::Sender<WearStatus>) -> Self {
+    pub fn new(
+        config: &Config,
+        inputs: Inputs,
+        clock: Arc<Clock>,
+        status: watch::Sender<WearStatus>,
+        claims: watch::Sender<Option<Claims>>,
+    ) -> Self {
         let boot = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default();
         let store = RecordStore::load(&config.wear.folder, boot.trim());
         let limits = Limits {
@@ -71,6 +80,7 @@ impl Wearer {
             inputs,
             clock,
             status,
+            claims,
             retry: config.backoff.max.get(),
             planner: Planner::new(limits),
             files: ServiceFiles { node: config.name.clone(), folder: config.wear.folder.clone() },
@@ -88,6 +98,7 @@ impl Wearer {
             self.inputs.node.mark_unchanged();
             self.inputs.observations.mark_unchanged();
             self.inputs.lease.mark_unchanged();
+            self.inputs.cleanup.mark_unchanged();
             for _ in 0..MAX_PASSES {
                 if !self.reconcile().await {
                     break;
@@ -103,11 +114,20 @@ impl Wearer {
         let (assigned, lease) = (self.assigned(), self.inputs.lease.borrow().clone());
         // An earlier agent may have saved a hat as ended before it looked at the hold.
         holds::keep_held(&self.files.folder, &self.holds, &mut self.store.current);
-        self.planner.plan(&mut self.store.current, assigned, &lease, &self.clock, &self.files);
+        self.planner.plan(
+            &mut self.store.current,
+            assigned,
+            &lease,
+            &self.inputs.cleanup.borrow(),
+            &self.clock,
+            &self.files,
+        );
+        self.claim();
         self.report();
         self.problems.common = self.act().await.err();
         holds::keep_held(&self.files.folder, &self.holds, &mut self.store.current);
         self.remove_ended();
+        self.claim();
         for (problem, hint) in self.problems.each() {
             self.trouble.log("hats cannot be started or stopped", &Problem(problem.to_owned()), Some(hint));
         }
@@ -116,6 +136,12 @@ impl Wearer {
         }
         self.report();
         self.problems.common.is_none() && before != self.stages()
+    }
+
+    fn claim(&self) {
+        let claims = self.assigned().map(|assigned| claims::of(&assigned, &self.store.current));
+
+        self.claims.send_if_modified(|known| std::mem::replace(known, claims) != *known);
     }
 
     fn stages(&self) -> Vec<Stage> {
@@ -169,8 +195,16 @@ impl Wearer {
         let now = self.clock.now();
         let now = Time(Timestamp::from_second(now.as_second()).unwrap_or(now));
         let observation = self.inputs.observations.borrow().clone();
-        let Self { store, planner, targets, problems, .. } = self;
-        let worn = report::worn(&mut store.current, planner, targets, problems, observation.as_deref(), &now);
+        let Self { store, planner, targets, problems, inputs, .. } = self;
+        let worn = report::worn(
+            &mut store.current,
+            planner,
+            targets,
+            problems,
+            observation.as_deref(),
+            &inputs.cleanup.borrow(),
+            &now,
+        );
         let is_known = self.assigned().is_some();
         if is_known {
             report::log_changes(&self.store.current, self.status.borrow().worn.as_deref().unwrap_or_default(), &worn);
@@ -196,11 +230,12 @@ impl Wearer {
         let retry = (!self.problems.is_empty()).then_some(self.retry);
         let check = self.targets.next_check(&self.store.current);
         let limit = [deadline, retry, check, holds::next_check(&self.store.current, now)].into_iter().flatten().min();
-        let Self { inputs: Inputs { node, observations, lease }, targets, .. } = self;
+        let Self { inputs: Inputs { node, observations, lease, cleanup }, targets, .. } = self;
         tokio::select! {
             Ok(()) = node.changed() => {}
             Ok(()) = observations.changed() => {}
             Ok(()) = lease.changed() => {}
+            Ok(()) = cleanup.changed() => {}
             () = targets.changed() => {}
             () = sleep(limit.unwrap_or(Duration::MAX)), if limit.is_some() => {}
             else => std::future::pending().await,

@@ -49,6 +49,10 @@ pub struct Build {
     #[arg(long, value_name = "PLATFORM,...", value_delimiter = ',', value_parser = platform)]
     pub platform: Vec<Platform>,
 
+    /// Build only on this member of Kubernetes, which emulates each platform that is not its own [default: any of one of the platforms]
+    #[arg(long, value_name = "NAME", value_parser = super::values::node_name)]
+    pub node: Option<String>,
+
     /// Run each step, although the cache has its result
     #[arg(long)]
     pub no_cache: bool,

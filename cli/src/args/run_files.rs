@@ -17,6 +17,8 @@ pub enum RunFiles {
     Serve { folder: PathBuf },
     /// Fill the working folder of a kept run, as this JSON says.
     Prepare { preparation: String },
+    /// Be the adb server of a run with phones, as the variables of its container say.
+    Phones,
     /// Be the store of a node.
     #[cfg(target_os = "linux")]
     Store(ServeStore),

@@ -18,7 +18,7 @@ use super::values::{device_count, duration, duration_between, node_name, object_
 /// with a tunnel come to this computer; if another hat needs a node, the request is for this machine. If the hat ends first, the command gets
 /// SIGTERM, then SIGKILL. The exit code is that of the command. Its environment contains HATRACK_HAT, HATRACK_WEARER and HATRACK_BINDING and,
 /// if they apply, HATRACK_NODE, HATRACK_DEVICES, HATRACK_DEVICE_NODES, HATRACK_EXPIRES_AT, NVIDIA_VISIBLE_DEVICES, CUDA_VISIBLE_DEVICES,
-/// ANDROID_SERIAL, HATRACK_ANDROID_SERIALS, ADB_SERVER_SOCKET and ANDROID_ADB_SERVER_PORT.
+/// ANDROID_SERIAL, HATRACK_ANDROID_SERIALS, ADB_SERVER_SOCKET, ANDROID_ADB_SERVER_PORT and GRADLE_OPTS.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -26,6 +26,7 @@ Examples:
   hatrack wear trainer --node gpu-2 --for 30m
   hatrack wear trainer --timeout 10m -- python train.py
   hatrack wear phone-tester --devices phones=5 -- ./gradlew connectedCheck
+  hatrack wear phone-tester --devices phones=1 --port 5037 -- maestro test flow.yaml
   hatrack wear repair -n farm --as-service-account farm/ci --with-credentials -- ./repair-phones")]
 #[command(mut_arg("grace", |grace| grace.requires("command")))]
 pub struct Wear {
@@ -39,6 +40,10 @@ pub struct Wear {
     /// Run the command with a kubeconfig of the service account instead of yours; needs the permission to request its token
     #[arg(long, requires = "command", requires = "as_service_account")]
     pub with_credentials: bool,
+
+    /// Port on loopback at which the command finds the phones of a tunnel; Appium and Maestro need 5037 [default: a free one]
+    #[arg(long, value_name = "PORT", requires = "command")]
+    pub port: Option<u16>,
 
     /// Seconds between SIGTERM and SIGKILL when the hat ends
     #[arg(long, value_name = "SECONDS", default_value = "30", value_parser = seconds)]

@@ -46,6 +46,7 @@ pub async fn run(options: &args::Build, printer: &Printer) -> anyhow::Result<Exi
     let build = Build {
         tags,
         platforms: Vec::new(),
+        node: options.node.clone(),
         target: options.target.clone(),
         args: last_values(&options.build_arg),
         no_cache: options.no_cache,
@@ -100,6 +101,7 @@ async fn make(
     let (mut signals, mut size) = (Signals::open()?, first);
     loop {
         request.run = Some(run_of(size));
+        request::must_be_stored(cluster, &request).await?;
         let binding = cluster.request(&request).await?;
         let mode = Mode::default();
         let session = Session { cluster, kubernetes, request: &wishes, mode, binding: &binding, limits, size, printer };

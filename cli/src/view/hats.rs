@@ -257,6 +257,8 @@ fn facts(hat: &Hat, snapshot: &Snapshot, layout: Layout, now: Timestamp) -> Stri
         ("allows", allows(&spec.authority, limits.quorum.is_some())),
         ("needs", needs(spec.requirements.as_ref()).join("; ")),
         ("tunnel", if spec.has_tunnel() { "its phones can be used from any computer" } else { "" }.to_owned()),
+        ("clean-up", if spec.cleans_phones() { "its phones are cleaned after each wearer" } else { "" }.to_owned()),
+        ("device loss", spec.device_loss.map(device_loss).unwrap_or_default()),
         ("run", spec.run.iter().filter(|run| run.build).map(|_| "only builds").collect()),
         ("run images", spec.run.as_ref().map(|run| run.images.join(", ")).unwrap_or_default()),
         ("run sizes", spec.run.as_ref().map(super::runs::sizes).unwrap_or_default()),
@@ -305,6 +307,13 @@ fn skills(hat: &Hat) -> String {
         if details.is_empty() { skill.name.clone() } else { format!("{} ({})", skill.name, details.join(", ")) }
     };
     hat.spec.skills.iter().map(words).collect::<Vec<_>>().join(", ")
+}
+
+fn device_loss(rule: hatrack_api::hat::DeviceLoss) -> String {
+    let devices = if rule.continue_with_rest { "all devices" } else { "one device" };
+    let time = rule.grace_seconds.map(|grace| format!(" for {}", seconds(grace))).unwrap_or_default();
+
+    format!("a wearer loses its node without {devices}{time}")
 }
 
 fn succession(hat: &Hat) -> &'static str {

@@ -23,6 +23,7 @@ pub fn short_command(run: &Run) -> String {
 fn build_command(build: &Build) -> Vec<String> {
     let options = (build.tags.iter().map(|tag| ("-t", tag.clone())))
         .chain(build.platforms.iter().map(|platform| ("--platform", platform.to_string())))
+        .chain(build.node.iter().map(|node| ("--node", node.clone())))
         .chain(build.target.iter().map(|target| ("--target", target.clone())))
         .chain(build.args.iter().map(|arg| ("--build-arg", format!("{}={}", arg.name, arg.value))));
     let options = options.flat_map(|(option, value)| [option.to_owned(), value]);
@@ -94,4 +95,18 @@ pub fn some(names: &[String]) -> String {
 /// `1 file, 3 KiB`.
 pub fn files(count: usize, bytes: u64) -> String {
     format!("{count} file{}, {}", if count == 1 { "" } else { "s" }, amount::of_files(bytes))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_column_has_only_the_beginning_of_a_long_command() {
+        let short = |word: String| short_command(&Run { command: vec![word], ..Run::default() });
+
+        assert_eq!(short("a".repeat(200)), "a".repeat(200));
+        assert_eq!(short(format!("{}ü", "a".repeat(200))).chars().count(), 201);
+        assert!(short("ü".repeat(4000)).ends_with("ü…"));
+    }
 }

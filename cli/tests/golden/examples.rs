@@ -55,7 +55,12 @@ fn assert_all_become_active(mut session: Session, devices: Value) {
     let lab = session.folder().join("lab");
     let mut gpus = samples::three()[0].clone();
     gpus["status"]["devices"] = devices;
-    samples::write(&[gpus, samples::phone_box()], &lab);
+    let mut phones = samples::phone_box();
+    // As their agent reports them.
+    for phone in phones["status"]["devices"].as_array_mut().unwrap() {
+        phone["attributes"]["cleanup"] = json!({"bool": true});
+    }
+    samples::write(&[gpus, phones], &lab);
     write(&lab, &[policy()]);
     for example in EXAMPLES {
         let text = |file: &str| std::fs::read_to_string(folder(example).join(file)).unwrap();

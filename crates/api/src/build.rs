@@ -68,6 +68,11 @@ pub struct Build {
     #[schemars(length(min = 1, max = 2))]
     pub platforms: Vec<Platform>,
 
+    /// Name of the only node on which the runner may be. It emulates each platform that is not its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 63), regex(pattern = crate::patterns::LABEL))]
+    pub node: Option<String>,
+
     /// The stage of the Dockerfile to build. Defaults to the last.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64), regex(pattern = "^[A-Za-z][-A-Za-z0-9_.]*$"))]

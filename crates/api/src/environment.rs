@@ -70,6 +70,16 @@ pub fn of<'a>(worn: Worn<'_>, known: impl IntoIterator<Item = &'a Device>) -> Ve
     variables.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()
 }
 
+/// Changes the variables for a command that reaches its phones through a tunnel, at this port of its own loopback.
+pub fn adapt_to_tunnel(variables: &mut Vec<(&'static str, String)>, port: u16) {
+    const OF_THE_MACHINE: [&str; 3] = ["CUDA_VISIBLE_DEVICES", "HATRACK_DEVICE_NODES", "NVIDIA_VISIBLE_DEVICES"];
+    variables.retain(|(name, _)| !OF_THE_MACHINE.contains(name));
+
+    // With an address, as opposed to `localhost`, adb starts no server of its own when the tunnel has closed. Java tools know only the port.
+    variables.push(("ADB_SERVER_SOCKET", format!("tcp:127.0.0.1:{port}")));
+    variables.push(("ANDROID_ADB_SERVER_PORT", port.to_string()));
+}
+
 /// The first of these attributes for all devices, if each of them has one and no value contains a separator.
 fn all<'a>(devices: impl Iterator<Item = &'a Device>, names: &[&str]) -> Option<Vec<String>> {
     let has_no_separator =

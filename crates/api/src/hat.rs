@@ -59,8 +59,12 @@ pub const MAX_DEVICES: i64 = 64;
 #[x_kube(validation = Rule::new("!has(self.run) || (has(self.termSeconds) && self.termSeconds > 0)")
     .message("a hat with run needs termSeconds: a machine ends a run by it, also without the API server"))]
 #[x_kube(validation = Rule::new("!has(self.run) || !has(self.requirements) || !has(self.requirements.devices) || \
-    self.requirements.devices.all(d, d.class != 'phone')")
-    .message("a container gets no phones: use tunnel instead of run, which brings them to the wearer's computer"))]
+    self.requirements.devices.all(d, d.class != 'phone') || \
+    (has(self.tunnel) && self.tunnel && self.requirements.devices.all(d, d.class == 'phone'))")
+    .message("a run reaches phones from another machine: set tunnel: true, and require no other devices"))]
+#[x_kube(validation = Rule::new("!has(self.cleanPhones) || !self.cleanPhones || \
+    (has(self.requirements) && has(self.requirements.devices) && self.requirements.devices.exists(d, d.class == 'phone'))")
+    .message("cleanPhones needs phones: add an entry with the class phone to requirements.devices"))]
 #[x_kube(validation = Rule::new("!has(self.run) || !has(self.run.build) || !self.run.build || !has(self.requirements)")
     .message("a hat for builds has no requirements: a runner gets no devices, and goes to any node of its platform"))]
 #[x_kube(validation = Rule::new("!has(self.run) || !has(self.throttles) || !has(self.throttles.quorumGated) || !self.throttles.quorumGated || \
@@ -110,6 +114,16 @@ pub struct HatSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tunnel: Option<bool>,
 
+    /// Whether the apps, temporary files, processes and forwards that a wearer has added to its phones are removed afterwards. A phone is not
+    /// handed out again until that has succeeded. A change does not reach those who wear the hat already.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clean_phones: Option<bool>,
+
+    /// What happens when a device of a wearer is gone or unusable, as a phone is while it reboots. By default, the wearer loses the node and all
+    /// its devices after `nodes.device-grace` of the operator.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub device_loss: Option<DeviceLoss>,
+
     /// TCP port of the hat's service on its node. A peer that borrows the hat reaches this port. Changing it closes the open connections.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1024, max = 65_535))]
@@ -140,6 +154,16 @@ impl HatSpec {
         self.tunnel == Some(true)
     }
 
+    /// Whether `cleanPhones` is true.
+    pub fn cleans_phones(&self) -> bool {
+        self.clean_phones == Some(true)
+    }
+
+    /// Whether the hat gives phones. Its runs reach them through the tunnel, from any member of Kubernetes.
+    pub fn gives_phones(&self) -> bool {
+        self.requirements.as_ref().is_some_and(Requirements::has_phones)
+    }
+
     /// Whether a request needs co-signers.
     pub fn needs_cosigners(&self) -> bool {
         self.throttles.as_ref().is_some_and(|throttles| throttles.quorum_gated == Some(true))
@@ -167,6 +191,20 @@ impl HatSpec {
             && self.supervises.is_empty()
             && self.throttles.as_ref().is_none_or(|throttles| throttles.quorum_gated != Some(true))
     }
+}
+
+/// What happens when a device of a wearer is gone or unusable.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct DeviceLoss {
+    /// Seconds for which a device may be away. Defaults to `nodes.device-grace` of the operator.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 86_400))]
+    pub grace_seconds: Option<i64>,
+    /// Whether a wearer that has begun keeps the hat for as long as one of its devices is left. A device that returns is its own again.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub continue_with_rest: bool,
 }
 
 /// A skill of the wearers.
@@ -265,6 +303,11 @@ pub struct Requirements {
 }
 
 impl Requirements {
+    /// Whether one of the requests is for phones.
+    pub fn has_phones(&self) -> bool {
+        self.devices.iter().any(|request| request.class == DeviceClass::Phone)
+    }
+
     /// The numbers of devices by class: `2 gpu, 1 phone`. `None` if there are none.
     pub fn device_counts(&self) -> Option<String> {
         let mut counts = std::collections::BTreeMap::<&str, i64>::new();

@@ -28,6 +28,8 @@ pub mod proposal;
 pub mod quantity;
 pub mod resources;
 pub mod run;
+#[doc(hidden)]
+pub mod run_phones;
 mod submission;
 pub mod umwelt;
 

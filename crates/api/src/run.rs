@@ -63,12 +63,16 @@ pub mod container {
     pub const FILES: &str = "files";
     /// Runs the command. Only this one has the devices.
     pub const COMMAND: &str = "command";
+    /// Is the adb server of a command whose hat gives phones.
+    pub const PHONES: &str = "phones";
     /// Serves the results.
     pub const RESULTS: &str = "results";
 }
 
 /// Annotations of a run's Job, by which the controller tells the wearer how the run stands.
 pub mod annotation {
+    /// On the binding of a run with phones: the public ssh key of its pod. Only the controller of runs may write it.
+    pub const TUNNEL_KEY: &str = "society.zeta.io/tunnel-key";
     /// Name of the pod, once the wearer may reach it.
     pub const POD: &str = "society.zeta.io/pod";
     /// Why the command has not started yet.

@@ -48,6 +48,8 @@ impl<'a> Meaning<'a> {
             throttles,
             requirements,
             tunnel,
+            clean_phones,
+            device_loss,
             port,
             run,
             max_wearers,
@@ -81,10 +83,17 @@ impl<'a> Meaning<'a> {
         ];
         let succession = term.map(|_| ("succession", format!("{:?}", succession.clone().unwrap_or_default().policy)));
         let cap = ("devices per wearer", or(max_devices_per_wearer, "unlimited"));
+        let loss = device_loss.unwrap_or_default();
+        let of_devices = [
+            cap,
+            ("clean-up of phones", or((*clean_phones == Some(true)).then_some("on"), "off")),
+            ("grace for devices", or(loss.grace_seconds.map(seconds), "the operator's")),
+            ("ends without", or(loss.continue_with_rest.then_some("all devices"), "one device")),
+        ];
         Ok(Self {
             permissions: Permissions::of(authority, quorum_gated == Some(true), budget)?,
             settings,
-            details: succession.into_iter().chain([cap]).chain(run.iter().flat_map(details_of_runs)).collect(),
+            details: succession.into_iter().chain(of_devices).chain(run.iter().flat_map(details_of_runs)).collect(),
             requirements: requirements.as_ref(),
             supervises: supervises.iter().map(String::as_str).collect(),
             supervisors: BTreeSet::new(),

@@ -69,6 +69,8 @@ fn each_setting_counts_and_its_default_does_not() {
         ("", "throttles: {conflictsWith: [b]}", "also conflicts with b"),
         ("", "requirements: {}", "needs a node instead of no node"),
         ("", "tunnel: true", "tunnel on instead of off"),
+        ("", "cleanPhones: true", "clean-up of phones on instead of off"),
+        ("", "deviceLoss: {continueWithRest: true}", "ends without all devices instead of one device"),
         ("", "port: 8080", "port 8080 instead of none"),
         ("termSeconds: 1", "termSeconds: 1, succession: {policy: Renew}", "succession Renew instead of Queue"),
         ("", &small, "runs commands instead of nothing"),

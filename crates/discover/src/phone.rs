@@ -153,6 +153,7 @@ fn situation<'a>(phone: &Phone<'a>, has_name: bool, view: &'a View) -> Situation
         (_, Some(transport)) => match (&transport.state, &transport.check) {
             (State::Device, _) if !has_name => Situation::Ambiguous,
             (State::Device, Some(check)) => Situation::Checked(check),
+            (State::Offline, _) if !transport.is_wired() => Situation::Away,
             (state, _) => Situation::Adb(state),
         },
         (Some((_, identity)), None) if identity.mode != identify::Mode::Adb => Situation::Mode(identity.mode),

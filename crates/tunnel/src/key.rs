@@ -1,5 +1,8 @@
 //! Ed25519 keys of ssh. OpenSSH makes and uses them.
 
+use std::fs::OpenOptions;
+use std::io::Write;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
@@ -52,6 +55,14 @@ impl Key {
     /// Nobody else may be able to enter the folder.
     pub async fn generate(folder: TempDir) -> anyhow::Result<Self> {
         Ok(Self { public: create(&folder.path().join(FILE)).await?, folder })
+    }
+
+    /// A key that was made elsewhere. `private` is in the format of OpenSSH.
+    pub fn import(folder: TempDir, private: &str, public: &str) -> anyhow::Result<Self> {
+        let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(folder.path().join(FILE));
+        file.and_then(|mut file| file.write_all(private.as_bytes())).context("failed to write the ssh key")?;
+
+        Ok(Self { folder, public: public.to_owned() })
     }
 
     pub fn public(&self) -> &str {

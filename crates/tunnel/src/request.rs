@@ -66,6 +66,20 @@ pub enum Forwarding {
 /// hatrack's own request, which only keeps its session open.
 pub const STAY: &str = "host:hatrack-stay";
 
+/// hatrack's own request for a session that answers one [question](Service::is_question) after the other.
+pub(crate) const QUESTIONS: &str = "host:hatrack-questions";
+
+impl Service {
+    /// Whether it changes nothing, and has one text for an answer.
+    pub(crate) fn is_question(&self) -> bool {
+        match self {
+            Self::Version | Self::HostFeatures | Self::List { .. } | Self::SerialNumber => true,
+            Self::Query(query) => *query != "reconnect",
+            _ => false,
+        }
+    }
+}
+
 const QUERIES: [&str; 4] = ["features", "get-state", "get-devpath", "reconnect"];
 
 impl Request {
@@ -150,7 +164,7 @@ fn service(text: &str) -> Option<Service> {
     }
 }
 
-fn forwarding(text: &str) -> Option<Forwarding> {
+pub(crate) fn forwarding(text: &str) -> Option<Forwarding> {
     match text.split_once(':') {
         Some(("forward", rest)) => {
             let kept = rest.strip_prefix("norebind:");

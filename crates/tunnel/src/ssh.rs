@@ -1,20 +1,21 @@
 //! Sessions at the gate of a machine, which share one ssh connection.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
+use hatrack_adb::wire::{self, Refusal};
 use hatrack_api::cluster_node::Tunnel;
 use hatrack_service::error::{CommandError, reason};
 use tokio::io::{Join, join};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
-use tokio::sync::Mutex;
-use tokio::time::{Instant, timeout};
+use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::access::NOT_WORN;
 use crate::client::{self, Client};
 use crate::key::{self, Key};
 use crate::request::STAY;
-use crate::wire::{self, Refusal};
 
 const DENIED: &str = "Permission denied";
 
@@ -22,6 +23,15 @@ const LOGIN_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// How long a failed login is the answer to further connections. sshd bars an address that fails more often than once in 5 s.
 const LOGIN_PAUSE: Duration = Duration::from_secs(10);
+
+/// Below `MaxSessions` of the tunnel's sshd, which learns of the end of a session a moment later.
+const SHARED_SESSIONS: usize = 240;
+
+/// How long a further session waits for one of those to end, before it logs in by itself.
+const SESSION_WAIT: Duration = Duration::from_secs(20);
+
+/// Time between two such logins. sshd drops connections while more than ten are logging in.
+const LOGIN_PACE: Duration = Duration::from_millis(200);
 
 /// The gate of one binding.
 pub struct Ssh {
@@ -31,6 +41,8 @@ pub struct Ssh {
     /// As [`Access::open`](crate::access::Access::open) takes it.
     binding: String,
     connection: Mutex<Connection>,
+    places: Arc<Semaphore>,
+    pace: Mutex<()>,
 }
 
 enum Connection {
@@ -47,6 +59,7 @@ enum Connection {
 pub(crate) struct Session {
     pub stream: Join<ChildStdout, ChildStdin>,
     pub process: Child,
+    _place: Option<OwnedSemaphorePermit>,
 }
 
 impl Ssh {
@@ -60,6 +73,8 @@ impl Ssh {
             machine,
             binding: format!("{hat} {uid}"),
             connection: Mutex::new(Connection::None),
+            places: Arc::new(Semaphore::new(SHARED_SESSIONS)),
+            pace: Mutex::new(()),
         })
     }
 
@@ -71,6 +86,12 @@ impl Ssh {
 
     /// A new session. If the connection has ended, it is made again.
     pub(crate) async fn session(&self) -> Result<Session, Refusal> {
+        let place = timeout(SESSION_WAIT, Arc::clone(&self.places).acquire_owned()).await.ok().and_then(Result::ok);
+        if place.is_none() {
+            let _turn = self.pace.lock().await;
+            sleep(LOGIN_PACE).await;
+        }
+
         let mut connection = self.connection.lock().await;
         let is_current = match &mut *connection {
             Connection::None => false,
@@ -88,13 +109,22 @@ impl Ssh {
             };
         }
         if let Connection::Failed { reason, .. } = &*connection {
-            return Err(Refusal(format!("hatrack: {reason}")));
+            return Err(Refusal::own(reason));
         }
-        self.start(self.client.further()).map_err(|error| Refusal(format!("hatrack: {}", reason(&error))))
+        self.start(self.client.further(), place).map_err(|error| Refusal::own(&reason(&error)))
+    }
+
+    /// A session in which a phone has accepted a request.
+    pub(crate) async fn open(&self, phone: &str, request: &str) -> Result<Session, Refusal> {
+        let mut session = self.session().await?;
+
+        wire::ask(&mut session.stream, format!("host:transport:{phone}")).await?;
+        wire::ask(&mut session.stream, request).await?;
+        Ok(session)
     }
 
     async fn log_in(&self) -> anyhow::Result<Session> {
-        let mut first = self.start(self.client.first()?)?;
+        let mut first = self.start(self.client.first()?, None)?;
         let refusal = match timeout(LOGIN_TIMEOUT, wire::ask(&mut first.stream, STAY)).await {
             Ok(Ok(())) => return Ok(first),
             Ok(Err(Refusal(reason))) => reason,
@@ -107,11 +137,11 @@ impl Ssh {
         Err(error.with_hint(hint(&said)).caused_by(anyhow!("{said}")).into())
     }
 
-    fn start(&self, mut ssh: Command) -> anyhow::Result<Session> {
+    fn start(&self, mut ssh: Command, place: Option<OwnedSemaphorePermit>) -> anyhow::Result<Session> {
         ssh.args(["-i", key::FILE, "-l", crate::USER, "-p", &self.machine.port.to_string()]);
         let mut process = client::spawn(ssh.args(["--", &self.machine.address, &self.binding]))?;
         let (output, input) = process.stdout.take().zip(process.stdin.take()).context("ssh has no pipes")?;
-        Ok(Session { stream: join(output, input), process })
+        Ok(Session { stream: join(output, input), process, _place: place })
     }
 }
 

@@ -128,7 +128,7 @@ async fn phone_of_another_does_not_exist() {
         (format!("host:tport:serial:{theirs}"), "not found"),
         // adb itself would find it by these.
         (format!("host:transport:tcp:{theirs}"), "not found"),
-        ("host:transport:model:SM_F721U".to_owned(), "not found"),
+        ("host:transport:model:SM_F721U".to_owned(), "more than one device"),
         (format!("host-serial:{theirs}:reconnect"), "not found"),
         ("host:transport-id:3".to_owned(), "no device with transport id '3'"),
         ("host-transport-id:3:get-state".to_owned(), "no device with transport id '3'"),
@@ -176,9 +176,14 @@ async fn nothing_leads_to_the_server_or_the_machine() {
         }
     }
     let long = format!("shell:{}", "x".repeat(4090));
-    for (service, words) in
-        [("reverse:forward:tcp:1;tcp:1", "`adb reverse`"), ("tcpip:5555", "`adb tcpip`"), (&long, "below 4096 bytes")]
-    {
+    for (service, words) in [
+        ("reverse:forward:tcp:1;tcp:1", "`adb reverse`"),
+        ("reverse:list-forwards", "`adb reverse`"),
+        ("reverse:hatrack:tcp:1;tcp:22", "must have the form"),
+        ("reverse:hatrack-take:other", "no connection waits"),
+        ("tcpip:5555", "`adb tcpip`"),
+        (&long, "below 4096 bytes"),
+    ] {
         let answer = machine.answer(&["host:transport-id:1", service]).await;
         assert!(answer.starts_with("OKAYFAIL") && answer.contains(words), "{answer}");
     }
@@ -239,4 +244,17 @@ async fn access_needs_the_key_and_the_hold_of_that_binding() {
     assert!(!open("hat uid", KEY));
     fs::remove_file(machine.file("hold")).unwrap();
     assert!(!open("hat uid", KEY));
+}
+
+#[tokio::test]
+async fn session_for_questions_answers_only_those_and_only_about_its_own_phones() {
+    let machine = Machine::start().await;
+    let [own, theirs] = [0, 2].map(|index| format!("host-serial:{}:get-state", machine.names[index]));
+    let mut session =
+        machine.send(&["host:hatrack-questions", &theirs, "host:kill", "host:transport-id:1", &own]).await;
+    session.shutdown().await.unwrap();
+
+    let answers = rest(&mut session).await;
+    assert!(answers.contains("not found") && answers.ends_with("OKAY0006device"), "{answers}");
+    assert_eq!(answers.matches(NOT_AVAILABLE).count(), 2);
 }

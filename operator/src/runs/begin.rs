@@ -151,6 +151,7 @@ impl Beginner {
         // A submitted run waits for the store of its node. Another one rather goes without.
         let stores = records::stores(&self.requests).await?;
         let node = binding.status.as_ref().and_then(|status| status.node_name.as_ref());
+        let node = node.filter(|_| !hat.is_some_and(HatSpec::gives_phones));
         let serves = |store: &names::StorePod| store.address.is_some() && node.is_none_or(|node| *node == store.node);
         if batch.is_none() && !stores.iter().any(serves) {
             return Ok(Storage::Pod(Some(stored.record.id.clone())));

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::container::{literal, pull_policy, push};
 use super::kept::Kept;
-use super::runner;
+use super::{phones, runner};
 
 /// Keeps a Job while its binding exists, which would otherwise get a second.
 pub const FINALIZER: &str = "society.zeta.io/run-once";
@@ -41,7 +41,11 @@ pub struct Origin {
     pub wearer: String,
     pub account: Option<ServiceAccountRef>,
     pub transitions: i64,
+    /// The node of its pod, if the hat decides that.
     pub node: Option<String>,
+    /// The node whose phones it reaches through a tunnel.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub phones: Option<String>,
     /// A renewal of the term does not move it.
     pub expires_at: Timestamp,
     pub start_seconds: i64,
@@ -99,7 +103,8 @@ pub fn job(
         wearer: spec.wearer.spiffe_id.clone(),
         account: binding.service_account(),
         transitions: status.transitions,
-        node: status.node_name,
+        node: status.node_name.clone().filter(|_| !hat.gives_phones()),
+        phones: status.node_name.clone().filter(|_| hat.gives_phones()),
         expires_at: expires_at.0,
         start_seconds: limits.start_limit(),
         attaches: run.terminal || (run.files.is_some() && run.batch.is_none()),
@@ -115,7 +120,7 @@ pub fn job(
         hat: &spec.hat,
         binding: &origin.uid,
         wearer: &origin.wearer,
-        node: origin.node.as_deref(),
+        node: status.node_name.as_deref(),
         expires_at: Some(&end),
         devices: &status.devices,
     };
@@ -140,6 +145,9 @@ pub fn job(
     }
 
     let name = run::name_of(&origin.uid);
+    if origin.phones.is_some() {
+        phones::adapt(pod, &name, helper_image);
+    }
     if let Some(node) = &origin.node {
         // kube-scheduler takes the allocation from a claim that is all that keeps a pod from another node.
         pod["affinity"] = json!({"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": selector(node)}});
@@ -293,7 +301,7 @@ fn add_volumes(pod: &mut Value, limits: &RunLimits, wearer: &str) {
 }
 
 /// The metadata of an object that goes with its Job.
-fn owned_by(job: &Job) -> Value {
+pub fn owned_by(job: &Job) -> Value {
     let owner = json!({"apiVersion": "batch/v1", "kind": "Job", "name": job.name_any(), "uid": job.uid()});
     json!({"name": job.name_any(), "labels": job.labels(), "ownerReferences": [owner]})
 }
@@ -310,7 +318,7 @@ pub fn allocation(node: &str) -> Value {
     json!({"allocation": {"devices": {"results": [result]}, "nodeSelector": selector(node)}})
 }
 
-fn selector(node: &str) -> Value {
+pub fn selector(node: &str) -> Value {
     json!({"nodeSelectorTerms": [{"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}]})
 }
 
@@ -381,5 +389,17 @@ mod tests {
                 assert_eq!(stored.labels()[run::LABEL], origin.uid);
             }
         }
+    }
+
+    #[test]
+    fn a_build_goes_to_the_node_that_it_names_whatever_its_platform() {
+        let objects = released::with("builds/objects.json").into_iter().next().unwrap().objects("builds/objects.json");
+        let hat: Hat = read(&objects, "Hat");
+        let mut binding: HatBinding = read(&objects, "HatBinding");
+        binding.spec.run.as_mut().unwrap().build.as_mut().unwrap().node = Some("gpu-2".to_owned());
+
+        let job = job(&binding, Some(&hat.spec), &Storage::Pod(None), "helper").unwrap();
+        let affinity = &job["spec"]["template"]["spec"]["affinity"]["nodeAffinity"];
+        assert_eq!(affinity["requiredDuringSchedulingIgnoredDuringExecution"], selector("gpu-2"));
     }
 }

@@ -4,6 +4,7 @@ use hatrack_api::build::{self, Build, REGISTRY};
 use serde_json::{Value, json};
 
 use super::container::{literal, push};
+use super::objects::selector;
 
 /// How long a runner waits for a machine that is lost, before Kubernetes evicts it.
 const LOST_SECONDS: u32 = 60;
@@ -46,7 +47,8 @@ pub fn adapt(pod: &mut Value, hat: &str, build: &Build, seconds: i64) {
     // All of BuildKit then ends with the script.
     pod["shareProcessNamespace"] = json!(false);
     let fits = json!({"key": "kubernetes.io/arch", "operator": "In", "values": architectures});
-    let nodes = json!({"nodeSelectorTerms": [{"matchExpressions": [fits]}]});
+    let nodes =
+        build.node.as_deref().map_or_else(|| json!({"nodeSelectorTerms": [{"matchExpressions": [fits]}]}), selector);
     pod["affinity"] = json!({"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": nodes}});
     pod["tolerations"] = json!(["not-ready", "unreachable"].map(|taint| {
         json!({"key": format!("node.kubernetes.io/{taint}"), "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": LOST_SECONDS})

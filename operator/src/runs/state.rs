@@ -257,6 +257,12 @@ pub fn waits(pod: &Pod) -> Option<String> {
     if state(pod, container::FILES).is_some_and(|state| state.running.is_some()) {
         return None;
     }
+
+    let tunnel = statuses(pod).find(|status| status.name == container::PHONES);
+    if let Some(said) = tunnel.and_then(|status| status.last_state.as_ref()?.terminated.as_ref()?.message.as_ref()) {
+        return Some(said.trim_start_matches("error: ").lines().map(str::trim).collect::<Vec<_>>().join("; "));
+    }
+
     states(pod).find_map(|(_, state)| state.waiting.as_ref()?.message.clone())
 }
 
@@ -291,5 +297,15 @@ mod tests {
         assert_eq!(cause(&json!({"phase": "Running"})), None);
         assert_eq!(ended(&Job::default(), None, false, None), None);
         assert!(ended(&Job::default(), None, true, None).is_some());
+    }
+
+    #[test]
+    fn a_run_that_cannot_reach_its_phones_says_why() {
+        let failed = json!({"terminated": {"exitCode": 2, "message": "error: no tunnel\n  caused by: refused\n"}});
+        let tunnel = json!({"name": "phones", "state": {"waiting": {"message": "back-off"}}, "lastState": failed});
+        let pod =
+            serde_json::from_value(json!({"metadata": {}, "status": {"initContainerStatuses": [tunnel]}})).unwrap();
+
+        assert_eq!(waits(&pod).unwrap(), "no tunnel; caused by: refused");
     }
 }

@@ -25,7 +25,7 @@ use serde_json::{Value, json};
 use super::objects::{self, FINALIZER, Origin};
 use super::records::{self, Stored};
 use super::requests::Requests;
-use super::{outcome, peaks, state};
+use super::{outcome, peaks, phones, state};
 use crate::api_error::ApiError;
 
 /// Annotation of a Job with the time at which its cause was written.
@@ -239,7 +239,7 @@ impl Run<'_> {
         if self.is_suspended() && self.pod.is_none() {
             match self.resume().await {
                 Err(error) if error.is_permanent() => refusal = Some(error.to_string()),
-                resumed => resumed?,
+                resumed => refusal = resumed?,
             }
         }
         self.give_access().await?;
@@ -275,8 +275,13 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// The claim comes first, because kube-scheduler would put off a pod without it.
-    async fn resume(&mut self) -> Result<(), ApiError> {
+    /// The claim comes first, because kube-scheduler would put off a pod without it. Returns why the Job stays suspended, if it does.
+    async fn resume(&mut self) -> Result<Option<String>, ApiError> {
+        if let Some((node, binding)) = self.origin.phones.as_ref().zip(self.binding.as_ref())
+            && let Some(waits) = Box::pin(phones::open(self.requests, &self.job, binding, node)).await?
+        {
+            return Ok(Some(waits));
+        }
         if let Some(node) = &self.origin.node {
             let claim: ResourceClaim = self.requests.ensure(&self.job.name_any(), objects::claim(&self.job)).await?;
             if claim.status.as_ref().is_none_or(|status| status.allocation.is_none()) {
@@ -284,7 +289,7 @@ impl Run<'_> {
             }
         }
         self.job = self.requests.patch(&self.job, json!({"spec": {"suspend": false}})).await?;
-        Ok(())
+        Ok(None)
     }
 
     /// Lets the wearer read the Job, and reach its pod once that exists.

@@ -12,7 +12,7 @@ image.overrideAttrs { nativeBuildInputs = [ jq ]; buildCommand = "${image.stream
 
 const CALLS: [&str; 2] = [
     "hatrack-operator-image = final.callPackage ./image.nix { program = final.hatrack-operator; };",
-    "hatrack-image = final.callPackage ./image.nix { program = final.hatrack; tools = [ final.busybox final.hatrack-entrypoint ]; };",
+    "hatrack-image = final.callPackage ./image.nix { program = final.hatrack; tools = [ final.busybox final.hatrack-entrypoint final.openssh ]; };",
 ];
 
 fn read(file: &str) -> String {

@@ -1,7 +1,7 @@
 //! The images of `packages/image.nix`, made without Nix from the programs of this workspace.
 //!
 //! They have the same name, configuration and layout: each package in a folder of `/nix/store`, and links to its files from the root.
-//! They differ in three ways: the shared libraries are the host's, at the host's paths; BusyBox is Debian's; and there are no
+//! They differ in three ways: the shared libraries are the host's, at the host's paths; BusyBox and ssh are Debian's; and there are no
 //! manual pages or completions.
 
 pub mod builds;
@@ -50,6 +50,8 @@ fn hatrack_image_of(built: &Path, entrypoint: &Path, downloads: &Downloads) -> R
     let busybox = stored("busybox", "bin/busybox");
     let image = image("hatrack", built, downloads)?.copy(&busybox, downloads.busybox()).link("/bin/busybox", &busybox);
     let image = image.copy(&stored_entrypoint, entrypoint).link("/bin/hatrack-entrypoint", &stored_entrypoint);
+    let ssh = stored("openssh", "bin/ssh");
+    let image = image.program(&ssh, Path::new("/usr/bin/ssh"))?.link("/bin/ssh", &ssh);
 
     Ok(downloads.applets()?.iter().fold(image, |image, applet| image.link(format!("/bin/{applet}"), &busybox)))
 }

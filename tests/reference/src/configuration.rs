@@ -23,7 +23,7 @@ The files are TOML, and an unknown key is an error. Flags override `HATRACK_*` v
 
 /// Types that are one value in a file.
 const SCALARS: [(&str, &[&str]); 11] = [
-    ("address", &["SocketAddr"]),
+    ("address", &["SocketAddr", "Address"]),
     ("boolean", &["bool"]),
     ("duration", &["Period"]),
     ("integer", &["u8", "u16", "u32", "i32", "usize"]),

@@ -58,6 +58,11 @@ pub async fn run(options: &args::Build, printer: &Printer) -> anyhow::Result<Exi
     let folder =
         tempfile::tempdir().and_then(|folder| fs::write(folder.path().join("Dockerfile"), steps).map(|()| folder));
     let context = Context::pack(folder.context("failed to write a Dockerfile in TMPDIR")?.path(), None, printer)?;
-    let build = Build { tags: vec![build::CHECK_TAG.to_owned()], no_cache: true, ..Build::default() };
+    let build = Build {
+        tags: vec![build::CHECK_TAG.to_owned()],
+        node: options.node.clone(),
+        no_cache: true,
+        ..Build::default()
+    };
     Ok(super::make(&cluster, options, &context, build, printer).await?.err().unwrap_or(Exit::Success))
 }

@@ -52,7 +52,9 @@ pub fn of<'a>(options: &CommandOptions, hat: &'a Hat) -> Result<(Run, &'a RunLim
 fn no_runs(hat: &Hat) -> CommandError {
     let name = hat.name_any();
     let hint = if hat.spec.has_tunnel() {
-        format!("`hatrack wear {name} -- COMMAND` brings its phones to a command on this computer")
+        format!(
+            "`hatrack wear {name} -- COMMAND` brings its phones to a command on this computer; for runs, an administrator adds `run` to its spec"
+        )
     } else if hat.spec.run.is_some() {
         format!("it is for builds: `hatrack build --hat {name} -t NAME`")
     } else {

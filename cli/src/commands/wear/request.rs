@@ -82,13 +82,19 @@ pub async fn granted_term(cluster: &Cluster, hat: &Hat, term: Option<Duration>) 
 pub async fn must_be_stored(cluster: &Cluster, request: &HatRequest) -> anyhow::Result<()> {
     let Cluster::Kubernetes(kubernetes) = cluster else { return Ok(()) };
     let has_new_parts = request.run.as_ref().is_some_and(|run| run.signature_format().is_some());
-    if request.node.is_none() && request.devices.is_empty() && request.term.is_none() && !has_new_parts {
+    let has_runner_node = request.run.iter().flat_map(|run| &run.build).any(|build| build.node.is_some());
+    if request.node.is_none()
+        && !has_runner_node
+        && request.devices.is_empty()
+        && request.term.is_none()
+        && !has_new_parts
+    {
         return Ok(());
     }
     let stored = kubernetes.dry_run(request).await?.spec;
     let dropped = [
         ("--devices", stored.devices != request.devices),
-        ("--node", stored.node_name != request.node),
+        ("--node", stored.node_name != request.node || (has_runner_node && stored.run != request.run)),
         ("--for", stored.term_seconds != request.term),
         ("submit` and `--secret", has_new_parts && stored.run != request.run),
     ];

@@ -5,13 +5,13 @@ use kube::ResourceExt;
 
 use super::credentials::Credentials;
 use super::process::{self, Process, Signals};
-use super::tunnel::{Prepared, Tunnel};
+use super::tunnel::{Prepared, Tunnel, until_worn};
 use super::wait::{BindingWatch, WaitResult};
 use super::{authority, heartbeat, node, release, request};
 use crate::args::{RequestOptions, Wear};
 use crate::cluster::Cluster;
 use crate::cluster::request::HatRequest;
-use crate::errors;
+use crate::errors::{self, CommandError};
 use crate::exit::Exit;
 use crate::hints::cluster_option;
 use crate::output::Printer;
@@ -37,11 +37,17 @@ pub async fn run(
     printer: &Printer,
 ) -> anyhow::Result<Exit> {
     let has_tunnel = hat.spec.has_tunnel() && !cluster.is_folder();
+    if matches!(work, Work::Command(Wear { port: Some(_), .. })) && !has_tunnel {
+        let message = format!("the hat {} has no tunnel, so `--port` has no effect", request.hat);
+        let hint = "leave it out, or ask an administrator to set `tunnel: true` in the hat";
+        return Err(CommandError::refused(message, hint).into());
+    }
+
     request.node = node::choose(cluster, hat, options.node.as_deref(), !has_tunnel, printer).await?;
     let (port, account) = match work {
         Work::Command(wear) => {
             process::must_exist(&wear.command)?;
-            (0, wear.identity.as_service_account.as_ref().filter(|_| wear.with_credentials))
+            (wear.port.unwrap_or(0), wear.identity.as_service_account.as_ref().filter(|_| wear.with_credentials))
         }
         Work::Adb { port } => (port, None),
     };
@@ -59,7 +65,13 @@ pub async fn run(
         None => None,
     };
     let binding = cluster.request(&request).await?;
-    let session = Session { cluster, credentials: credentials.as_ref(), signals: &mut signals, printer };
+    let session = Session {
+        cluster,
+        cleans_phones: hat.spec.cleans_phones(),
+        credentials: credentials.as_ref(),
+        signals: &mut signals,
+        printer,
+    };
     let worn = Box::pin(heartbeat::during(cluster, &binding, session.run(&binding, options, tunnel, work), printer));
     let result = match &credentials {
         Some(credentials) => credentials.renew_during(worn, printer).await,
@@ -79,6 +91,7 @@ pub async fn run(
 
 struct Session<'a> {
     cluster: &'a Cluster,
+    cleans_phones: bool,
     credentials: Option<&'a Credentials<'a>>,
     signals: &'a mut Signals,
     printer: &'a Printer,
@@ -98,10 +111,10 @@ impl Session<'_> {
             WaitResult::NotGranted(reason) => return Ok(self.refuse(&reason)),
             WaitResult::Interrupted(code) => return Ok(Exit::Code(code)),
         };
-        let has_tunnel = tunnel.is_some();
+        let waits_for_node = tunnel.is_some() || self.cleans_phones;
         let (variables, tunnel) = tokio::select! {
-            reached = reach_devices(self.cluster, &worn, tunnel, self.printer) => reached?,
-            reason = watch.until_ended(), if has_tunnel => return Ok(self.refuse(&reason)),
+            reached = reach_devices(self.cluster, &worn, tunnel, self.cleans_phones, self.printer) => reached?,
+            reason = watch.until_ended(), if waits_for_node => return Ok(self.refuse(&reason)),
             code = self.signals.next() => return Ok(Exit::Code(code)),
         };
         match work {
@@ -159,6 +172,7 @@ async fn reach_devices(
     cluster: &Cluster,
     worn: &HatBinding,
     tunnel: Option<Prepared>,
+    cleans_phones: bool,
     printer: &Printer,
 ) -> anyhow::Result<(Variables, Option<Tunnel>)> {
     let status = worn.status.clone().unwrap_or_default();
@@ -168,6 +182,12 @@ async fn reach_devices(
         (None, None) => (None, None),
     };
     let uid = worn.uid().unwrap_or_default();
+
+    // What the command added before its phones are recorded would stay on them.
+    if let Some(name) = status.node_name.as_ref().filter(|_| cleans_phones && tunnel.is_none()) {
+        until_worn(cluster, name, &uid, printer).await?;
+    }
+
     let expires_at = status.expires_at.as_ref().map(|time| time.0.to_string());
     let hat = environment::Worn {
         hat: &worn.spec.hat,

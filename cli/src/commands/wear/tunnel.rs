@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::Context;
 use hatrack_api::cluster_node::{ClusterNodeStatus, WornState};
 use hatrack_api::hat_binding::Phase;
-use hatrack_api::{ClusterNode, HatBinding};
+use hatrack_api::{ClusterNode, HatBinding, environment};
 use hatrack_tunnel::key::Key;
 use hatrack_tunnel::proxy;
 use hatrack_tunnel::ssh::Ssh;
@@ -30,8 +30,8 @@ const POLL: (Duration, Duration) = (Duration::from_millis(50), Duration::from_se
 /// Time before the second login. The node does not report when it has seen the end of a warmup.
 const SECOND_LOGIN: Duration = Duration::from_secs(2);
 
-/// The variables of a hat that mean something only on its machine.
-const OF_THE_MACHINE: [&str; 3] = ["CUDA_VISIBLE_DEVICES", "HATRACK_DEVICE_NODES", "NVIDIA_VISIBLE_DEVICES"];
+/// Gradle's daemon would keep the port of the first command, and then start an adb server of its own there.
+const NO_DAEMON: &str = "-Dorg.gradle.daemon=false";
 
 /// What can be made, and can fail, before the hat is requested.
 pub struct Prepared {
@@ -51,7 +51,7 @@ impl Prepared {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(|error| {
             let hint = match error.kind() {
                 io::ErrorKind::AddrInUse => {
-                    "stop your own adb server with `adb kill-server`, end another `hatrack adb`, or use `--port`"
+                    "close your IDE and stop your own adb server with `adb kill-server`, end another hatrack that has the port, or use another `--port`"
                 }
                 _ => "use `--port` for another port",
             };
@@ -93,17 +93,23 @@ impl Prepared {
 }
 
 impl Tunnel {
-    /// Changes the variables of the hat for a command on this computer. Some Java tools know only the port. With an address, as opposed to
-    /// `localhost`, adb starts no server of its own when the tunnel has closed.
+    /// Changes the variables of the hat for a command on this computer.
     pub fn adapt(&self, variables: &mut Vec<(&'static str, String)>) {
-        variables.retain(|(name, _)| !OF_THE_MACHINE.contains(name));
-        variables.push(("ADB_SERVER_SOCKET", format!("tcp:127.0.0.1:{}", self.port)));
-        variables.push(("ANDROID_ADB_SERVER_PORT", self.port.to_string()));
+        environment::adapt_to_tunnel(variables, self.port);
+
+        // Of two settings, Java takes the last.
+        let own = std::env::var("GRADLE_OPTS").unwrap_or_default();
+        variables.push(("GRADLE_OPTS", format!("{own} {NO_DAEMON}").trim_start().to_owned()));
     }
 }
 
-/// A login before that would fail, and sshd bars addresses whose logins keep failing.
-async fn until_worn(cluster: &Cluster, node: &str, uid: &str, printer: &Printer) -> anyhow::Result<ClusterNodeStatus> {
+/// Waits until the machine has started the hat. A login before that would fail, and sshd bars addresses whose logins keep failing.
+pub async fn until_worn(
+    cluster: &Cluster,
+    node: &str,
+    uid: &str,
+    printer: &Printer,
+) -> anyhow::Result<ClusterNodeStatus> {
     let (began, mut is_reported) = (Instant::now(), false);
     while began.elapsed() < START_TIMEOUT {
         let found = cluster.get::<ClusterNode>(node).await?.ok_or_else(|| cluster.not_found::<ClusterNode>(node))?;

@@ -79,6 +79,12 @@ impl Device {
         }
     }
 
+    /// The reason why a hat with `cleanPhones` does not get the device.
+    pub fn why_no_cleanup(&self) -> Option<&'static str> {
+        (self.class == DeviceClass::Phone && !self.attributes.contains_key(attribute::CLEANUP))
+            .then_some(Health::NO_CLEANUP)
+    }
+
     /// Whether the device is not Ready, unless that is intended.
     pub fn needs_attention(&self) -> bool {
         let is_intended = self.attributes.contains_key(attribute::INTENDED) || self.carries_instances();
@@ -236,6 +242,18 @@ impl Health {
         Self::degraded(Self::DRAINING, message)
     }
 
+    const NO_CLEANUP: &str = "NoCleanup";
+
+    /// A phone that only hats without `cleanPhones` get.
+    pub fn without_cleanup(message: impl Into<String>) -> Self {
+        Self::degraded(Self::NO_CLEANUP, message)
+    }
+
+    /// A phone that may still have the apps and files of its last wearer.
+    pub fn not_cleaned(message: impl Into<String>) -> Self {
+        Self::unusable("CleanupFailed", message)
+    }
+
     /// A device that is present, but cannot be used.
     pub fn unusable(reason: &str, message: impl Into<String>) -> Self {
         Self { state: HealthState::Unusable, reason: reason.to_owned(), message: truncated(message.into()) }
@@ -286,6 +304,8 @@ pub mod attribute {
     pub const INTENDED: &str = "intended";
     /// The reason why the container of a run cannot get the device, such as `NoCdiDevice`. Other hats still get it.
     pub const NO_RUNS: &str = "noRuns";
+    /// True if the agent can clean the phone between two wearers.
+    pub const CLEANUP: &str = "cleanup";
     /// Number of MIG instances that a GPU carries.
     pub const MIG_INSTANCES: &str = "migInstances";
     /// Kernel driver of the device.

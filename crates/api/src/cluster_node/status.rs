@@ -345,10 +345,13 @@ pub struct HatAssignment {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub grace_seconds: Option<i64>,
-    /// `spec.tunnelKey` of the binding, while the hat has `tunnel`.
+    /// `spec.tunnelKey` of the binding, or the key of its run, while the hat has `tunnel`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 80), regex(pattern = patterns::SSH_KEY))]
     pub tunnel_key: Option<String>,
+    /// True if the hat had `cleanPhones` when it was assigned.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clean_phones: Option<bool>,
     /// True if the binding has `spec.run`. Only then a container gets its devices.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run: Option<bool>,

@@ -4,6 +4,7 @@ mod check;
 pub mod client;
 mod connection;
 pub mod list;
+pub mod network;
 mod properties;
 mod questions;
 pub mod wire;

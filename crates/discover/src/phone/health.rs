@@ -22,6 +22,8 @@ pub(super) enum Situation<'a> {
     Adb(&'a State),
     /// adb says `device`, and the phone is checked.
     Checked(&'a Check),
+    /// It is on the network, and does not answer.
+    Away,
     /// No name selects only this phone in adb.
     Ambiguous,
     /// adb lists it on USB, but it is not on the bus.
@@ -38,6 +40,10 @@ impl Situation<'_> {
             Self::Adb(state) => of_state(state),
             Self::Checked(check) => of_check(check),
             Self::Unlisted(view) => of_view(view),
+            Self::Away => Health::unusable(
+                "AdbOffline",
+                "it does not answer on the network: check its power, its cable, and that adb listens on its port",
+            ),
             Self::Ambiguous => Health::unusable(
                 "AdbAmbiguous",
                 "no name selects only this phone in `adb -s`: update adb, or use `adb connect` with its IP address",

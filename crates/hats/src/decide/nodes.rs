@@ -7,9 +7,10 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
-use hatrack_api::cluster_node::{DeviceClass, HatAssignment};
+use hatrack_api::cluster_node::{DeviceClass, HatAssignment, WornState};
 use hatrack_api::hat_binding::HatBinding;
 use hatrack_api::hat_policy::throttle as default;
+use hatrack_api::run::annotation;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::Decision;
@@ -63,9 +64,21 @@ impl Decision {
             return Some((Cause::DeviceLost, format!("node {name} now gives its GPUs to pods")));
         }
 
-        let grace = self.world.periods.device_grace;
+        // The hats may not be listed yet. One that is gone ends its bindings by itself.
+        let rule = self.world.hat(&binding.spec.hat)?.spec.device_loss.unwrap_or_default();
+        let own_grace = rule.grace_seconds.map(|seconds| Duration::from_secs(seconds.unsigned_abs()));
+        let grace = own_grace.unwrap_or(self.world.periods.device_grace);
+
         let lost = status.devices.iter().filter_map(|device| Some((device, node.lost_since(device)?)));
-        let (device, since) = lost.min_by_key(|(_, since)| *since)?;
+        let first = lost.clone().min_by_key(|(_, since)| *since)?;
+        let (device, since) = match self.starting_since(node, binding) {
+            _ if !rule.continue_with_rest => first,
+            // A node may wait for all devices before it starts a hat. One that has rebooted starts it again at once.
+            Some(starting) => (first.0, first.1.max(starting)),
+            None if lost.clone().count() < status.devices.len() => return None,
+            None => lost.max_by_key(|(_, since)| *since)?,
+        };
+
         let left = grace.saturating_sub(self.now.steady.saturating_sub(since));
         let message = format!("{device} on node {name} has been gone or unusable for {} s", grace.as_secs());
         if left == Duration::ZERO {
@@ -73,6 +86,14 @@ impl Decision {
         }
         self.wake_after(left);
         None
+    }
+
+    /// Since when a node reports that it is starting the hat of a binding, on the steady clock.
+    fn starting_since(&self, node: &NodeView, binding: &HatBinding) -> Option<Duration> {
+        let worn = node.worn().iter().find(|worn| Some(&worn.binding) == binding.metadata.uid.as_ref())?;
+        let age = Duration::try_from(self.now.wall.duration_since(worn.since.0)).unwrap_or_default();
+
+        (worn.state == WornState::Starting).then(|| self.now.steady.saturating_sub(age))
     }
 
     pub(super) fn assign(&mut self, name: &Name) {
@@ -109,14 +130,19 @@ impl Decision {
         Cow::Owned(HatAssignment { phase: phase.to_owned(), expires_at: None, stopping_since, ..hat.clone() })
     }
 
-    /// The entry of a worn binding. The grace is written once and then kept.
+    /// The entry of a worn binding. The grace and `cleanPhones` are written once and then kept.
     fn assignment<'a>(&self, id: &Id, known: Option<&'a HatAssignment>) -> Option<Cow<'a, HatAssignment>> {
         let binding = self.world.bound(id)?;
         let (spec, status) = (&binding.spec, status_of(binding));
-        let tunnel_key = match self.world.hat(&spec.hat) {
-            Some(hat) => spec.tunnel_key.as_ref().filter(|_| hat.spec.has_tunnel()),
+        let hat = self.world.hat(&spec.hat);
+        let tunnel_key = match hat {
+            Some(hat) => tunnel_key(binding).filter(|_| hat.spec.has_tunnel()),
             // The hats may not be listed yet.
             None => known.and_then(|hat| hat.tunnel_key.as_ref()),
+        };
+        let clean_phones = match known {
+            Some(known) => known.clean_phones,
+            None => hat?.spec.cleans_phones().then_some(true),
         };
         let run = spec.run.is_some().then_some(true);
         let is_current = |hat: &&HatAssignment| {
@@ -137,9 +163,22 @@ impl Decision {
             expires_at: status.expires_at.clone(),
             grace_seconds: known.and_then(|hat| hat.grace_seconds).or_else(|| Some(self.grace())),
             tunnel_key: tunnel_key.cloned(),
+            clean_phones,
             run,
             resources: status.resources,
             stopping_since: None,
         }))
     }
+}
+
+/// The API server does not check the form of an annotation, and would refuse all assignments of a node for one wrong key.
+fn tunnel_key(binding: &HatBinding) -> Option<&String> {
+    if binding.spec.run.is_none() {
+        return binding.spec.tunnel_key.as_ref();
+    }
+
+    let is_base64 =
+        |text: &str| text.len() == 68 && text.bytes().all(|b| b.is_ascii_alphanumeric() || b"+/".contains(&b));
+    let key = binding.metadata.annotations.as_ref()?.get(annotation::TUNNEL_KEY)?;
+    key.strip_prefix("ssh-ed25519 ").is_some_and(is_base64).then_some(key)
 }

@@ -24,6 +24,7 @@ pub(crate) struct Demand<'a> {
     pub id: &'a Id,
     pub binding: &'a HatBinding,
     pub requirements: Arc<HatRequirements>,
+    /// `None` also for a run with phones, whose pod Kubernetes places.
     pub run: Option<RunDemand>,
     /// The end of its term if it started now; `None` if that is unlimited.
     pub ends: Option<Timestamp>,
@@ -53,7 +54,7 @@ impl<'a> Demand<'a> {
 
         let requirements = requirements.of_request(&world.evaluator, spec);
         let find = |status| volume::of(world, status, id, now.wall);
-        let run = size.map(|size| RunDemand {
+        let run = size.filter(|_| !hat.spec.gives_phones()).map(|size| RunDemand {
             resources: size.resources(),
             volume: world.volume_of(hat).filter(|_| world.rules.shares_by(SharingRule::Volumes)).map(find),
             datasets: world.datasets_of(hat).map(find).collect(),

@@ -47,6 +47,8 @@ pub(crate) struct HatRequirements {
     spec: Requirements,
     /// Whether the devices are for the container of a run.
     is_for_run: bool,
+    /// Whether phones are cleaned afterwards.
+    cleans_phones: bool,
     /// Whether the result is the same for all nodes of a group.
     by_group: bool,
     cache: Mutex<HashMap<GroupKey, Result<Arc<Fit>, Misfit>>>,
@@ -64,10 +66,10 @@ const MAX_VARIANTS: usize = 256;
 const MAX_CACHED: usize = 1 << 16;
 
 impl HatRequirements {
-    pub fn new(evaluator: &Evaluator, spec: Requirements) -> Self {
+    pub fn new(evaluator: &Evaluator, spec: Requirements, cleans_phones: bool) -> Self {
         let selectors = spec.devices.iter().flat_map(|request| &request.selectors);
         let by_group = spec.node.iter().chain(selectors).all(|expression| evaluator.is_by_signature(expression));
-        Self { spec, is_for_run: false, by_group, cache: Mutex::default(), variants: Mutex::default() }
+        Self { spec, is_for_run: false, cleans_phones, by_group, cache: Mutex::default(), variants: Mutex::default() }
     }
 
     /// The requirements of one request for the hat.
@@ -83,14 +85,15 @@ impl HatRequirements {
         }
 
         let variant = variants.entry((counts, request.tunnel_key.is_some(), request.run.is_some()));
-        let own = || Self { is_for_run: request.run.is_some(), ..Self::new(evaluator, adapted(&self.spec, request)) };
+        let is_for_run = request.run.is_some() && !self.spec.has_phones();
+        let own = || Self { is_for_run, ..Self::new(evaluator, adapted(&self.spec, request), self.cleans_phones) };
         Arc::clone(variant.or_insert_with(|| Arc::new(own())))
     }
 
     /// The reason why a device does not take this request, even if it is free and matches.
     pub fn obstacle<'a>(&self, device: &'a Device) -> Option<&'a str> {
         if device.health.takes_new_hats() {
-            device.why_no_runs().filter(|_| self.is_for_run)
+            device.why_no_runs().filter(|_| self.is_for_run).or(device.why_no_cleanup().filter(|_| self.cleans_phones))
         } else {
             Some(&device.health.reason)
         }

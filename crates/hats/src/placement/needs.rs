@@ -21,6 +21,10 @@ pub(super) fn granted_size<'a>(hat: &'a HatSpec, request: &HatBindingSpec) -> Re
         return Err(format!("the request is for a tunnel, which the hat {name} does not grant"));
     }
 
+    if request.tunnel_key.is_some() && request.run.is_some() {
+        return Err("the request is for a tunnel and for a run, which gets a key of its own".to_owned());
+    }
+
     let size = request.run.as_ref().map(|run| hat.size_of(name, run)).transpose()?;
 
     for DeviceCount { name: wanted, count } in &request.devices {
@@ -48,7 +52,10 @@ pub(super) fn adapted(requirements: &Requirements, request: &HatBindingSpec) -> 
     }
 
     needs.node.extend(request.tunnel_key.is_some().then(|| HAS_TUNNEL.to_owned()));
-    needs.node.extend(request.run.is_some().then(|| TAKES_RUNS.to_owned()));
+
+    // The pod of a run with phones is on another machine.
+    let for_run = if requirements.has_phones() { HAS_TUNNEL } else { TAKES_RUNS };
+    needs.node.extend(request.run.is_some().then(|| for_run.to_owned()));
     needs
 }
 

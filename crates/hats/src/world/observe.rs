@@ -70,7 +70,7 @@ impl World {
             self.work.add_everything();
             match &hat.spec.requirements {
                 Some(spec) => {
-                    let requirements = HatRequirements::new(&self.evaluator, spec.clone());
+                    let requirements = HatRequirements::new(&self.evaluator, spec.clone(), hat.spec.cleans_phones());
                     self.requirements.insert(name.clone(), Arc::new(requirements));
                 }
                 None => _ = self.requirements.remove(&name),

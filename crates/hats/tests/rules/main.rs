@@ -15,6 +15,7 @@ mod life;
 mod named_node;
 mod own_needs;
 mod people;
+mod phones;
 mod places;
 mod probation;
 mod reasons;

@@ -2,10 +2,10 @@
 
 use std::fmt::Write;
 
+use hatrack_adb::wire::Refusal;
 use hatrack_discover::phone::adb::{State, Transport, list};
 
 use crate::request::Selector;
-use crate::wire::Refusal;
 
 /// adb's text for a phone without a serial number.
 const NO_SERIAL: &str = "(no serial number)";
@@ -19,6 +19,25 @@ pub struct Phone {
     pub is_on_usb: bool,
     /// What follows the serial number in the long list.
     details: String,
+}
+
+impl Phone {
+    /// Whether adb's `wait-for` finds it (`acquire_one_transport`). A phone on the network stays in the list while it is away.
+    pub fn is_connected(&self) -> bool {
+        !["offline", "connecting", "authorizing", "unauthorized", "no permissions"].contains(&self.state.as_str())
+    }
+
+    /// As `MatchesTarget` of adb: by name, by its host without the port, or by a word of the long list.
+    fn is_called(&self, name: &str) -> bool {
+        let address = name.strip_prefix("tcp:").unwrap_or(name);
+        let host = self.name.rsplit_once(':').map(|(host, _)| host);
+        let is_host = host.is_some_and(|host| [host, host.trim_matches(['[', ']'])].contains(&address));
+        let is_detail = ["usb:", "product:", "model:", "device:"].iter().any(|key| name.starts_with(key));
+
+        self.name == name
+            || (!self.is_on_usb && (self.name == address || is_host))
+            || (is_detail && self.details.split(' ').any(|word| word == name))
+    }
 }
 
 pub struct Phones(Vec<Phone>);
@@ -64,7 +83,7 @@ impl Phones {
             Selector::Any => true,
             Selector::Usb => phone.is_on_usb,
             Selector::Network => !phone.is_on_usb,
-            Selector::Name(name) => phone.name == *name,
+            Selector::Name(name) => phone.is_called(name),
             Selector::Id(id) => phone.id == *id,
         });
         match (found.next(), found.next()) {
@@ -119,5 +138,19 @@ mod tests {
         assert_eq!(id(Selector::Id(2)), Ok(None), "a phone cannot claim the id of another");
         assert_eq!(id(Selector::Name("LOCKED".to_owned())), Ok(None));
         assert!(id(Selector::Any).is_err());
+    }
+
+    #[test]
+    fn a_phone_of_the_hat_has_all_the_names_that_adb_takes() {
+        let id = |name: &str| {
+            phones(&["usb:1-1", "10.0.0.7:5555"]).select(&Selector::Name(name.to_owned())).unwrap().map(|it| it.id)
+        };
+
+        for name in ["10.0.0.7", "tcp:10.0.0.7", "tcp:10.0.0.7:5555", "model:y"] {
+            assert_eq!(id(name), Some(5), "{name}");
+        }
+        for name in ["10.0.0", "10.0.0.7:5556", "usb", "usb:1-2", "device", "transport_id:1"] {
+            assert_eq!(id(name), None, "{name}");
+        }
     }
 }

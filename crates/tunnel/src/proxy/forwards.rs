@@ -5,13 +5,13 @@ use std::fmt::Write;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
+use hatrack_adb::wire::Refusal;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Mutex, watch};
 use tokio::task::JoinSet;
 
 use crate::relay::{accept, splice_and_close};
 use crate::ssh::Ssh;
-use crate::wire::{self, Refusal};
 
 #[derive(Clone)]
 pub struct Target {
@@ -32,7 +32,7 @@ struct Forward {
 }
 
 impl Forwards {
-    /// Returns the port if it was chosen here, as for `tcp:0`.
+    /// Returns the port if it is new.
     pub async fn add(
         &self,
         ssh: &Arc<Ssh>,
@@ -40,7 +40,7 @@ impl Forwards {
         target: Target,
         may_replace: bool,
     ) -> Result<Option<u16>, Refusal> {
-        let wanted = port(local).ok_or_else(|| Refusal(format!("hatrack: `{local}` must have the form tcp:PORT")))?;
+        let wanted = port(local).ok_or_else(|| Refusal::own(&format!("`{local}` must have the form tcp:PORT")))?;
         let mut forwards = self.0.lock().await;
         match forwards.get(&wanted) {
             Some(known) if may_replace => {
@@ -61,7 +61,7 @@ impl Forwards {
             async move { _ = connect(client, &ssh, &target).await }
         }));
         forwards.insert(port, Forward { target, listening });
-        Ok((wanted == 0).then_some(port))
+        Ok(Some(port))
     }
 
     /// The port is free when this returns.
@@ -95,9 +95,8 @@ fn port(socket: &str) -> Option<u16> {
 }
 
 async fn connect(mut client: TcpStream, ssh: &Ssh, target: &Target) -> Result<(), Refusal> {
-    let mut session = ssh.session().await?;
-    wire::ask(&mut session.stream, format!("host:transport:{}", target.phone)).await?;
-    wire::ask(&mut session.stream, &target.remote).await?;
+    let session = ssh.open(&target.phone, &target.remote).await?;
+
     splice_and_close(&mut client, session.stream.into_inner()).await;
     Ok(())
 }

@@ -17,6 +17,11 @@ spec:
           - device.health.state == 'Ready'
   # `hatrack wear phone-tester -- COMMAND` and `hatrack adb` bring the phones to the wearer's computer: docs/phones.md.
   tunnel: true
+  # The next wearer finds nothing of what the last one has installed, pushed or started.
+  cleanPhones: true
+  # A phone may take five minutes to reboot.
+  deviceLoss:
+    graceSeconds: 300
   # A plain unit supports only one wearer. docs/wearing.md has templates for a wearer on each pair of phones.
   maxWearers: 1
   throttles:

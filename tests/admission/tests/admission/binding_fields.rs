@@ -114,7 +114,7 @@ async fn command_is_the_wearers_and_only_a_verdict_can_drop_it() {
 }
 
 #[tokio::test]
-async fn run_needs_a_term_amounts_with_units_and_no_phones() {
+async fn run_needs_a_term_amounts_with_units_and_a_tunnel_for_phones() {
     let admin = Caller::administrator(&*installed().await).await;
     let limits = |image: &str, cpu: Value, memory: &str| json!({"run": {"images": [image], "sizes": [{"name": "small", "cpu": cpu, "memory": memory}]}});
     let hat = |changes: &Value| {
@@ -132,7 +132,12 @@ async fn run_needs_a_term_amounts_with_units_and_no_phones() {
         spec["run"][field] = value;
         spec
     };
+    let phone = json!({"name": "some", "class": "phone"});
     admin.create(&hat(&json!({}))).await.is_allowed();
+    admin
+        .create(&hat(&json!({"tunnel": true, "cleanPhones": true, "requirements": {"devices": [phone]}})))
+        .await
+        .is_allowed();
     for (changes, words) in [
         (json!({"termSeconds": 0}), "needs termSeconds"),
         (with("secrets", json!(["wearer-0"])), "belongs to one wearer"),
@@ -140,7 +145,12 @@ async fn run_needs_a_term_amounts_with_units_and_no_phones() {
         (with("volume", json!("hatrack-store")), "the files of all wearers"),
         (with("datasets", json!([{"name": "a", "claim": "hatrack-store"}])), "the files of all wearers"),
         (json!({"run": builds("secrets", json!(["a"]))}), "a build has no secrets"),
-        (json!({"requirements": {"devices": [{"name": "some", "class": "phone"}]}}), "gets no phones"),
+        (json!({"requirements": {"devices": [phone]}}), "set tunnel: true"),
+        (
+            json!({"tunnel": true, "requirements": {"devices": [phone, {"name": "gpu", "class": "gpu"}]}}),
+            "no other devices",
+        ),
+        (json!({"cleanPhones": true}), "cleanPhones needs phones"),
         (json!({"run": builds("volume", json!("data"))}), "a build has no volume"),
         (json!({"run": builds("startSeconds", json!(1)), "requirements": {}}), "a hat for builds has no requirements"),
         (limits("example.org*", json!(8), "32Gi"), "spec.run.images[0]"),
@@ -194,4 +204,21 @@ async fn build_has_files_plain_tags_and_no_command() {
     ] {
         ada.create(&request(pointer, value)).await.is_refused(422, words);
     }
+}
+
+#[tokio::test]
+async fn no_wearer_gives_a_run_the_key_of_a_tunnel() {
+    const REFUSAL: &str = "only the controller of runs gives";
+    let hat = unique("hat");
+    let ada = Caller::person(&*installed().await).await;
+    ada.may("wear", &hat).await;
+
+    let annotations = json!({"society.zeta.io/tunnel-key": key("A")});
+    let request = with_spec(binding(&hat, &ada.spiffe_id), &json!({"run": run()}));
+    let mut with_key = request.clone();
+    with_key["metadata"]["annotations"] = annotations.clone();
+
+    ada.create(&with_key).await.is_forbidden(REFUSAL);
+    ada.create(&request).await.is_allowed();
+    ada.merge(&request, json!({"metadata": {"annotations": annotations}})).await.is_forbidden(REFUSAL);
 }

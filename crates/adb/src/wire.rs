@@ -9,13 +9,30 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 pub const OKAY: &[u8; 4] = b"OKAY";
 const FAIL: &[u8; 4] = b"FAIL";
 
+/// The length of a status, and of the digits before a text.
+pub const HEADER: usize = 4;
+
 /// The text of a `FAIL`, which adb shows to its user.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Refusal(pub String);
 
+impl Refusal {
+    const OWN: &str = "hatrack: ";
+
+    /// In hatrack's own words, as opposed to adb's.
+    pub fn own(reason: &str) -> Self {
+        Self(format!("{}{reason}", Self::OWN))
+    }
+
+    /// The text for a message of hatrack itself.
+    pub fn reason(&self) -> &str {
+        self.0.strip_prefix(Self::OWN).unwrap_or(&self.0)
+    }
+}
+
 impl From<io::Error> for Refusal {
     fn from(error: io::Error) -> Self {
-        Self(format!("hatrack: the connection to the phones broke: {error}"))
+        Self::own(&format!("the connection to the phones broke: {error}"))
     }
 }
 
@@ -27,7 +44,7 @@ pub fn block(text: impl AsRef<[u8]>) -> Vec<u8> {
 }
 
 pub async fn read_block(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Vec<u8>> {
-    let mut digits = [0; 4];
+    let mut digits = [0; HEADER];
     stream.read_exact(&mut digits).await?;
     let length = digits.iter().try_fold(0, |length, digit| Some(length * 16 + char::from(*digit).to_digit(16)?));
     let mut text = vec![0; length.ok_or_else(not_adb)? as usize];
@@ -42,7 +59,11 @@ pub async fn read_text(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Stri
 /// Sends a request, and reads its status.
 pub async fn ask(stream: &mut (impl AsyncRead + AsyncWrite + Unpin), request: impl AsRef<[u8]>) -> Result<(), Refusal> {
     stream.write_all(&block(request)).await?;
-    let mut status = [0; 4];
+    read_status(stream).await
+}
+
+pub async fn read_status(stream: &mut (impl AsyncRead + Unpin)) -> Result<(), Refusal> {
+    let mut status = [0; HEADER];
     stream.read_exact(&mut status).await?;
     match &status {
         OKAY => Ok(()),

@@ -1,0 +1,27 @@
+//! The container `phones` of a run: this end of the tunnel, on the loopback of the pod.
+
+use std::net::Ipv4Addr;
+
+use anyhow::Context;
+use hatrack_api::run_phones::{ADB_PORT, KEY_VARIABLE, LOGIN_VARIABLE, Login, READY_FILE};
+use hatrack_tunnel::key::Key;
+use hatrack_tunnel::proxy;
+use hatrack_tunnel::ssh::Ssh;
+use tokio::net::TcpListener;
+
+use crate::exit::Exit;
+
+/// The kubelet starts it again after a failure.
+pub async fn run() -> anyhow::Result<Exit> {
+    let variable = |name| std::env::var(name).with_context(|| format!("{name} is not set"));
+    let login: Login = serde_json::from_str(&variable(LOGIN_VARIABLE)?).context("the login is invalid")?;
+    let key = Key::import(tempfile::tempdir()?, &variable(KEY_VARIABLE)?, &login.public_key)?;
+
+    let ssh = Ssh::new(key, login.machine, &login.hat, &login.binding)?;
+    ssh.connect().await?;
+
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, ADB_PORT)).await.context("failed to listen")?;
+    std::fs::write(READY_FILE, "").context("failed to say that the tunnel is open")?;
+    proxy::serve(listener, ssh).await;
+    Ok(Exit::Success)
+}

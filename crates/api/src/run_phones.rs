@@ -1,0 +1,31 @@
+//! What the controller of runs and the container `phones` agree on. It is not a stable interface.
+
+use serde::{Deserialize, Serialize};
+
+use crate::cluster_node::Tunnel;
+
+/// adb's own port, at which all clients look.
+pub const ADB_PORT: u16 = 5037;
+
+/// The variable with the private ssh key.
+pub const KEY_VARIABLE: &str = "HATRACK_TUNNEL_KEY";
+
+/// The variable with the [`Login`], as JSON.
+pub const LOGIN_VARIABLE: &str = "HATRACK_TUNNEL_LOGIN";
+
+/// Exists once the tunnel is open. The command starts only then.
+pub const READY_FILE: &str = "/tmp/ready";
+
+/// Where the container logs in, and for what.
+#[derive(Serialize, Deserialize, Debug)]
+#[serde(rename_all = "camelCase")]
+pub struct Login {
+    /// The machine with the phones.
+    pub machine: Tunnel,
+    /// Name of the hat.
+    pub hat: String,
+    /// UID of the binding.
+    pub binding: String,
+    /// The public half of the key.
+    pub public_key: String,
+}
