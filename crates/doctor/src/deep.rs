@@ -6,7 +6,7 @@
 //! | [`network`] | two pods on each member: one serves and fetches, the other is confined as runs are |
 //! | [`volume`] | a volume that one pod writes and another reads |
 //! | [`gpu`] | an ordinary run on the free GPUs of each machine, before and after a [`reload`] of systemd |
-//! | [`build`] | a small build on each platform, whose image each member pulls |
+//! | [`build`] | a small build on each member and for each platform, whose image each member pulls |
 //! | [`alert`], [`grafana`] | a test alert and a query, on the host that monitors |
 
 pub mod alert;

@@ -16,7 +16,7 @@ pub const NO_RUNNER: &str = "the registry has no image for runners";
 
 pub const BUILD: Check = Check::new(
     "builds.build",
-    "On each platform, a small build pulls an image, fetches `--url` in a step, and pushes",
+    "On each member of Kubernetes and for each platform, a small build pulls an image, fetches `--url` in a step, and pushes",
     Judge::ClusterWork,
 );
 

@@ -60,7 +60,7 @@ pub async fn send(options: &Options) -> Verdict {
     }
 
     let group_wait = Duration::from_secs(servers.group_wait_seconds);
-    let mut before = Attempts::read(servers, options.timeout).await?;
+    let before = Attempts::read(servers, options.timeout).await?;
     let name = post(servers, group_wait + SEND_TIME, options.timeout).await?;
     let held = format!(
         "http://{}/api/v2/alerts?active=false&unprocessed=false&filter=alertname%3D{name}",
@@ -73,23 +73,35 @@ pub async fn send(options: &Options) -> Verdict {
         );
     }
 
+    let read = async || Attempts::read(servers, options.timeout).await;
+
+    delivery(read, before, group_wait, servers.receivers).await
+}
+
+/// Follows the counters until the test alert, which is due after `group_wait`, has reached all receivers.
+async fn delivery(
+    read: impl AsyncFn() -> Known<Attempts>,
+    mut before: Attempts,
+    group_wait: Duration,
+    receivers: u32,
+) -> Verdict {
     if group_wait > LEAD {
         sleep(group_wait.saturating_sub(LEAD)).await;
-        before = Attempts::read(servers, options.timeout).await?;
+        before = read().await?;
     }
 
     let deadline = Instant::now() + SEND_TIME;
     loop {
         sleep(PAUSE).await;
-        let now = Attempts::read(servers, options.timeout).await?;
+        let now = read().await?;
 
         if now.failed > before.failed {
             return broken(
                 "a receiver has refused a message",
                 format!("{}, and the same for hatrack-notify", log_of("alertmanager")),
             );
-        } else if now.ended - before.ended >= f64::from(servers.receivers).max(now.begun - before.begun) {
-            return Ok(format!("{} have accepted it; see that it has reached you", servers.receivers));
+        } else if now.ended - before.ended >= f64::from(receivers).max(now.begun - before.begun) {
+            return Ok(format!("{receivers} have accepted it; see that it has reached you"));
         } else if Instant::now() >= deadline {
             return broken("a receiver has not answered within a minute", log_of("alertmanager"));
         }
@@ -112,4 +124,25 @@ async fn post(servers: &Monitoring, lasts: Duration, limit: Duration) -> Known<S
     )
     .await;
     answer.body().map(|_| name).map_err(|why| Gap::Unknown(format!("alertmanager does not take the alert: {why}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_heartbeat_does_not_pass_for_the_test_alert() {
+        let after = async |messages: &[u64]| {
+            let start = Instant::now();
+            let read = async || {
+                let sent = messages.iter().filter(|second| **second <= start.elapsed().as_secs()).map(|_| 1.0).sum();
+                Ok(Attempts { begun: sent, ended: sent, failed: 0.0 })
+            };
+
+            delivery(read, read().await.unwrap(), Duration::from_secs(30), 1).await
+        };
+
+        assert!(after(&[10, 30]).await.is_ok());
+        assert!(after(&[10]).await.is_err());
+    }
 }

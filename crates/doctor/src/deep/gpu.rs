@@ -79,6 +79,13 @@ struct Gpus {
     is_idle: bool,
 }
 
+impl Gpus {
+    /// Whether a run with so many GPUs is the only user of any on its machine.
+    fn are_all_taken_by(&self, count: usize) -> bool {
+        self.is_idle && count == self.uuids.len()
+    }
+}
+
 fn free_gpus(node: &Node<'_>) -> Known<Gpus> {
     let machine = node.reported()?;
     let mut devices = node.devices()?;
@@ -168,7 +175,7 @@ async fn compute(work: &Work<'_>, deep: &Deep, machine: &str, gpus: &Gpus, hat: 
     let term = format!("--for={}s", WORK_TIME.as_secs());
     let image = deep.image.as_ref().map(|image| format!("--image={image}"));
     let node = Node::new(machine, work.cluster);
-    let may_reload = may_reload(work, &node, gpus.is_idle && count == gpus.uuids.len());
+    let may_reload = may_reload(work, &node, gpus.are_all_taken_by(count));
     let computation = computation(&json!(gpus.uuids), if may_reload.is_ok() { RELOAD_SECONDS } else { 0 });
     let after: Vec<&str> = ["--"].into_iter().chain(computation.iter().map(String::as_str)).collect();
 
@@ -327,5 +334,25 @@ mod tests {
         assert_eq!(free(&["b"]), Ok((1, false)));
         assert_eq!(free(&["draining"]), Ok((2, false)));
         assert_eq!(free(&["a", "b"]), unknown("all its GPUs are in use, as `hatrack devices m` shows"));
+    }
+
+    #[test]
+    fn a_gpu_that_no_run_gets_is_left_out_and_systemd_is_reloaded_only_if_nobody_else_has_one() {
+        let gpu = |name: &str| {
+            let attributes = json!({"vendor": {"string": "nvidia"}, "uuid": {"string": name}});
+            json!({"name": name, "class": "gpu", "attributes": attributes, "health": {"state": "Ready", "reason": "A"}})
+        };
+        let mut without_runs = gpu("c");
+        without_runs["attributes"]["noRuns"] = json!({"string": "NoCdiDevice"});
+        let gpus = |taken: &[&str]| {
+            let status =
+                json!({"runs": true, "devices": [gpu("a"), gpu("b"), without_runs], "hats": [{"devices": taken}]});
+            let machines = vec![json!({"metadata": {"name": "m"}, "status": status})];
+            free_gpus(&Node::new("m", &Cluster::of_machines(Ok(machines), &Gap::Unknown(String::new())))).unwrap()
+        };
+
+        assert_eq!(gpus(&[]).free, 2);
+        assert!(gpus(&[]).are_all_taken_by(2));
+        assert!(!gpus(&[]).are_all_taken_by(1) && !gpus(&["c"]).are_all_taken_by(2));
     }
 }

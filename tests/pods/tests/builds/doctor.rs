@@ -36,7 +36,10 @@ pub async fn a_build_fetches_and_the_node_pulls_it(lab: &mut Lab) {
     let page = format!("{deep} --url {}/healthz", TOKENS.rsplit_once('/').unwrap().0);
 
     let findings = examine(lab, "admin", &page);
-    expect(&findings, &[("the cluster builds.build", "passed"), ("node-1 builds.pull", "passed")]);
+    expect(
+        &findings,
+        &[("the cluster builds.build", "passed: it has worked for amd64 on node-1"), ("node-1 builds.pull", "passed")],
+    );
 
     let findings = examine(lab, "ada", &page);
     expect(
