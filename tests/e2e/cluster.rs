@@ -98,6 +98,14 @@ impl Cluster {
         cluster
     }
 
+    /// Kills the agent, and starts it again with the same files.
+    pub fn restart_agent(&mut self) {
+        let configuration = std::fs::read_to_string(self.folder.path().join("hatrack-agent.toml")).unwrap();
+
+        self.agent.signal(Signal::SIGKILL);
+        self.agent = programs::start("hatrack-agent", self.folder.path(), &configuration);
+    }
+
     /// Sets how many seconds a node may be silent.
     pub async fn set_grace(&self, seconds: u64) {
         let change = Patch::Merge(json!({"spec": {"nodeGraceSeconds": seconds}}));

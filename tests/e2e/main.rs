@@ -6,6 +6,7 @@
 //! * `records`: a cluster has more records than the operator keeps.
 //! * `tutorial`: the commands of `docs/tutorial.md` do what it says.
 //! * `tunnel`: phones come to the wearer's computer, through a real sshd and adb.
+//! * `phones`: the same with a real adbd: its clients, `adb reverse`, the clean-up, and phones that are away.
 //! * `peers`: clusters lend hats to each other. `rdf`: other programs read their exports.
 //! * `released`: people, peers, runs and builds of a release are restored into today's cluster.
 //! * `doctor`: each fault is named in its layer, and a bundle has no secret.
@@ -52,6 +53,13 @@ mod peers {
 }
 mod people;
 mod person;
+mod phones {
+    mod cleanup;
+    mod clients;
+    mod lab;
+    mod outages;
+    mod reverse;
+}
 mod probation;
 mod programs;
 mod rdf;

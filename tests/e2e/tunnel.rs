@@ -134,7 +134,7 @@ async fn two_wearers_each_use_their_own_phones_and_leave_nothing() {
     lab.is_refused(port, &format!("adb -s {adas} shell true"), "not found").await;
     // Old versions of adb do not show that this is refused.
     assert_eq!(lab.does(port, "adb kill-server >/dev/null 2>&1 || true; adb devices").await, listed);
-    lab.is_refused(port, &format!("adb -s {first} reverse tcp:1 tcp:1"), "`adb reverse`").await;
+    lab.is_refused(port, &format!("adb -s {first} tcpip 5555"), "`adb tcpip`").await;
 
     let content: Vec<u8> = (0..3_000_000_u32).map(|number| (number % 251) as u8).collect();
     let file = lab.home.path().join("app.apk");

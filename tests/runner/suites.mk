@@ -131,10 +131,13 @@ $(call parts_of,boot): boot-%: setup setup-boot
 
 # An ignored test whose name begins with `subprocess_` is started by another test. `--tests` leaves out a target with `test = false`.
 ignored-kills: setup
-	$(STEP) $(CARGO_TEST) --tests -- --ignored --skip subprocess_ --skip radicle::
+	$(STEP) $(CARGO_TEST) --tests -- --ignored --skip subprocess_ --skip radicle:: --skip phones::
 
 ignored-radicle: setup
 	$(STEP) $(CARGO_TEST) --test keeper -- --ignored radicle::
+
+ignored-phones: setup
+	$(STEP) tests/phones/run
 
 ignored-trial: setup setup-machines
 	$(STEP) $(CARGO_TEST) --test machine -- --ignored

@@ -89,7 +89,7 @@ enum Topic {
     Rest,
     /// Processor time of an idle agent with 20 phones that answer and one that hangs
     Phones,
-    /// `adb push` and a new adb connection through the tunnel, beside `ssh -L`; needs root
+    /// `adb push` to one and to 20 phones, `adb reverse` and a new adb connection through the tunnel, beside `ssh -L`; needs root
     Tunnel,
     /// A download and a new connection through `hatrack borrow`, beside `ssh -L`, and its end; needs root
     Borrowing,

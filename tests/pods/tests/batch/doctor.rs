@@ -100,11 +100,32 @@ pub async fn a_run_computes_on_the_free_gpu(lab: &mut Lab) {
     }
 
     expect(&examine(lab, "ada", &gpus), &[("node-1 gpus.compute", "unknown")]);
+    set_driver(lab, Some("none"));
+    expect(&examine(lab, "ada", &format!("{gpus} --hat gpu")), &[("node-1 gpus.compute", "passed")]);
+    set_driver(lab, None);
+
     lab.expect("ada", &format!("hatrack submit gpu --name busy --no-files -- {WAITS}"), 0, &[]);
     lab.until("ada", "hatrack logs busy", |log| log.contains("up")).await;
     expect(&examine(lab, "admin", &gpus), &[("node-1 gpus.compute", "unknown: all its GPUs are in use")]);
     lab.finish("busy");
     lab.expect("ada", "hatrack logs -f busy", 0, &[]);
+}
+
+/// The pods of the network come first, and a colleague takes the GPU meanwhile.
+pub async fn a_gpu_that_was_taken_since_the_start_gets_no_run(lab: &mut Lab) {
+    prepare(lab).await;
+    let line = format!("exec {DEEP} --only network.kubelet,network.traffic,gpus.compute node-1 >&2");
+    let doctor = Program::start(&mut lab.shell("admin", &line));
+    doctor.says("starting pods").await;
+    doctor.signal(Signal::SIGSTOP);
+
+    lab.up("late", &format!("gpu --no-files -- {WAITS}")).await;
+    doctor.signal(Signal::SIGCONT);
+    doctor.says("all its GPUs are in use").await;
+    doctor.end().await;
+
+    lab.finish("late");
+    lab.expect("ada", "hatrack logs -f late", 0, &[]);
 }
 
 /// The kubelets have no systemd, so a stand-in for ssh does to the run what a reload may do.

@@ -57,10 +57,10 @@ impl Shared for Lab {
             lab.add_hat(name, spec, run);
         }
 
-        // Tests add the last three.
-        let names = hats.iter().map(|(name, ..)| *name).chain(["rich", "loader", "torch"]);
+        // Tests add the last four.
+        let names = hats.iter().map(|(name, ..)| *name).chain(["rich", "loader", "torch", "phone-tester"]);
         let wear = names.map(|name| format!("--wear {name}")).collect::<Vec<_>>().join(" ");
-        for name in ["rich", "loader", "torch"] {
+        for name in ["rich", "loader", "torch", "phone-tester"] {
             lab.add_hat(name, &json!({}), &json!({}));
         }
         lab.add_person("ada", &wear, "plain").await;

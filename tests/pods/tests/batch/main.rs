@@ -7,6 +7,7 @@ mod disk;
 mod doctor;
 mod failures;
 mod lab;
+mod phones;
 mod training;
 mod usage;
 
@@ -34,9 +35,11 @@ fn main() -> ExitCode {
         disk::node_with_a_full_disk_gets_no_run,
         doctor::pods_show_what_the_network_does,
         doctor::a_run_computes_on_the_free_gpu,
+        doctor::a_gpu_that_was_taken_since_the_start_gets_no_run,
         doctor::a_run_computes_again_after_a_reload,
         doctor::a_volume_is_written_read_and_given_up,
         doctor::ctrl_c_leaves_nothing,
+        phones::runs_reach_their_own_phones_on_a_machine_outside_kubernetes,
         training::pytorch_resumes_on_the_other_node_with_the_same_weights,
         failures::reboot_keeps_the_work_and_a_lost_disk_the_outcome,
     ];

@@ -25,7 +25,12 @@ impl RealServer {
     /// Starts the machine's `adb` as a server with its key below `home`, and waits until it listens.
     pub async fn start(home: &Path) -> io::Result<Self> {
         let address = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?;
-        let process = Command::new("adb")
+        Self::start_at(Path::new("adb"), home, address).await
+    }
+
+    /// The same with this program, at this address of loopback.
+    pub async fn start_at(adb: &Path, home: &Path, address: SocketAddr) -> io::Result<Self> {
+        let process = Command::new(adb)
             .args(["-L", &format!("tcp:localhost:{}", address.port()), "nodaemon", "server"])
             .env("HOME", home)
             .env("ADB_MDNS", "0")

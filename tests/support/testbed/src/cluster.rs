@@ -21,6 +21,7 @@ pub use self::image::Image;
 use self::namespaces::Namespaces;
 pub use self::node::Node;
 use self::relay::Relay;
+pub(crate) use self::relay::socket_in;
 use crate::authority::Authority;
 use crate::control_plane::{ControlPlane, PrivateControlPlane, blocking};
 use crate::error::{Error, Result};
@@ -38,7 +39,7 @@ pub struct Cluster {
     // Fields are dropped in this order.
     second: Option<Node>,
     first: Node,
-    _relay: Relay,
+    relay: Relay,
     plane: PrivateControlPlane,
 }
 
@@ -85,7 +86,7 @@ impl Cluster {
         let flags = [&first.kubeconfig("scheduler", &identity)?, "--leader-elect=false", "--secure-port=0"];
         first.spawn(&plane, "kube-scheduler", first.command(scheduler).args(flags))?;
         first.start(&plane, &downloads).await?;
-        Ok(Self { second: None, first, _relay: relay, plane })
+        Ok(Self { second: None, first, relay, plane })
     }
 
     /// Adds a second node, `node-2`. Its pods reach those of the first, and all that these reach.
@@ -109,6 +110,13 @@ impl Cluster {
             node.import(image.clone()).await?;
         }
         Ok(())
+    }
+
+    /// Lets all pods reach a server on the loopback of the host. Returns the address by which they do.
+    pub fn expose(&self, on_host: std::net::SocketAddr) -> Result<std::net::SocketAddr> {
+        let on_node = (configuration::node_address(1), on_host.port()).into();
+
+        self.relay.forward(on_node, on_host).map(|()| on_node)
     }
 
     /// Lets the node pull from a registry without TLS.

@@ -13,10 +13,12 @@
 //! * [`program`], [`Program`]: a program of hatrack as it is installed: its log, its pages, its end.
 //! * [`Manager`]: a real systemd for one test.
 //! * [`Sshd`]: a real sshd with the tunnel's user and configuration.
+//! * [`Android`]: a real adbd, confined.
 //! * [`cached`]: a folder of what is expensive to make, made once.
 //!
 //! Nothing is left behind by a test process that panics or is killed (`keeper.sh`, `cluster/node.sh`).
 
+mod android;
 mod audit;
 mod authority;
 mod binaries;
@@ -45,6 +47,7 @@ mod stored;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+pub use android::Android;
 pub use audit::{AuditEvent, AuditLog};
 pub use authority::Identity;
 pub use binaries::{Binaries, kube_scheduler, kubectl};

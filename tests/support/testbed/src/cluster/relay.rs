@@ -92,7 +92,7 @@ async fn tunnel(client: UnixStream, network: Arc<File>) -> io::Result<()> {
 
 /// A socket stays in the namespace of the thread that has created it.
 #[expect(unsafe_code, reason = "nix wraps setns only with a feature that would change the build of every program")]
-fn socket_in(network: &File) -> io::Result<TcpSocket> {
+pub(crate) fn socket_in(network: &File) -> io::Result<TcpSocket> {
     let create = || {
         // SAFETY: the call takes no pointer, the descriptor is open, and only this short-lived thread changes its namespace.
         Errno::result(unsafe { libc::setns(network.as_raw_fd(), libc::CLONE_NEWNET) })?;
