@@ -7,7 +7,7 @@
 //! | [`tend`] | takes a Job from there to its deletion |
 //! | [`objects`] | the Job, the claim and the wearer's role |
 //! | [`kept`](mod@kept), [`access`] | the pod of a run whose files stay on its node, and the wearer's key for them |
-//! | [`phones`] | the tunnel from the pod to the phones of its hat |
+//! | [`phones`], [`phones_pod`] | the tunnel from the pod to the phones of its hat |
 //! | [`records`], [`outcome`] | how a run stands, for as long as its files stay |
 //! | [`queue`] | the runs without a Job: `--after`, `--requeue`, and those that never start |
 //! | [`runner`], [`peaks`] | the pod of a build, and the memory that it has needed |
@@ -23,8 +23,10 @@ mod container;
 mod kept;
 mod objects;
 mod outcome;
+mod owner;
 mod peaks;
 mod phones;
+mod phones_pod;
 mod queue;
 mod records;
 mod requests;

@@ -1,7 +1,7 @@
 //! Writes the parts of a pod as JSON.
 
 use hatrack_api::build::REGISTRY;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// Kubernetes expands `$(NAME)` in commands and variables.
 pub fn literal(text: &str) -> String {
@@ -22,4 +22,8 @@ pub fn push(list: &mut Value, entry: Value) {
     if let Value::Array(list) = list {
         list.push(entry);
     }
+}
+
+pub fn selector(node: &str) -> Value {
+    json!({"nodeSelectorTerms": [{"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}]})
 }

@@ -12,9 +12,10 @@ use kube::ResourceExt;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::container::{literal, pull_policy, push};
+use super::container::{literal, pull_policy, push, selector};
 use super::kept::Kept;
-use super::{phones, runner};
+use super::owner::owned_by;
+use super::{phones_pod, runner};
 
 /// Keeps a Job while its binding exists, which would otherwise get a second.
 pub const FINALIZER: &str = "society.zeta.io/run-once";
@@ -146,7 +147,7 @@ pub fn job(
 
     let name = run::name_of(&origin.uid);
     if origin.phones.is_some() {
-        phones::adapt(pod, &name, helper_image);
+        phones_pod::adapt(pod, &name, helper_image);
     }
     if let Some(node) = &origin.node {
         // kube-scheduler takes the allocation from a claim that is all that keeps a pod from another node.
@@ -300,12 +301,6 @@ fn add_volumes(pod: &mut Value, limits: &RunLimits, wearer: &str) {
     }
 }
 
-/// The metadata of an object that goes with its Job.
-pub fn owned_by(job: &Job) -> Value {
-    let owner = json!({"apiVersion": "batch/v1", "kind": "Job", "name": job.name_any(), "uid": job.uid()});
-    json!({"name": job.name_any(), "labels": job.labels(), "ownerReferences": [owner]})
-}
-
 /// The claim names no real device, and its class does not exist. The plugin learns the devices from the agent.
 pub fn claim(job: &Job) -> Value {
     let request = json!({"name": CLAIMED, "exactly": {"deviceClassName": DRIVER}});
@@ -316,10 +311,6 @@ pub fn claim(job: &Job) -> Value {
 pub fn allocation(node: &str) -> Value {
     let result = json!({"request": CLAIMED, "driver": DRIVER, "pool": CLAIMED, "device": CLAIMED});
     json!({"allocation": {"devices": {"results": [result]}, "nodeSelector": selector(node)}})
-}
-
-pub fn selector(node: &str) -> Value {
-    json!({"nodeSelectorTerms": [{"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]}]})
 }
 
 /// What the wearer may do.

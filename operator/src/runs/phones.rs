@@ -7,8 +7,8 @@ use std::net::IpAddr;
 
 use hatrack_api::cluster_node::{ClusterNodeStatus, Tunnel, WornState};
 use hatrack_api::environment::{self, Worn};
-use hatrack_api::run::{self, annotation, container};
-use hatrack_api::run_phones::{ADB_PORT, KEY_VARIABLE, LOGIN_VARIABLE, Login, READY_FILE};
+use hatrack_api::run::{self, annotation};
+use hatrack_api::run_phones::{KEY_VARIABLE, LOGIN_VARIABLE, Login};
 use hatrack_api::{ClusterNode, HatBinding};
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::Secret;
@@ -20,56 +20,13 @@ use serde_json::{Value, json};
 use ssh_key::private::Ed25519Keypair;
 use ssh_key::{LineEnding, PrivateKey};
 
-use super::container::{pull_policy, push};
-use super::objects::owned_by;
+use super::owner::owned_by;
+use super::phones_pod::{NAMES, PASSWD, USER};
 use super::requests::Requests;
 use crate::api_error::ApiError;
 
 /// The key of the Secret with the public half of the ssh key.
 const PUBLIC_KEY: &str = "public-key";
-
-/// The variables that name the phones. They are known only when the machine has started the hat, so they are in the Secret too.
-const NAMES: [&str; 2] = ["ANDROID_SERIAL", "HATRACK_ANDROID_SERIALS"];
-
-/// ssh refuses to run as a user that has no name.
-const USER: u32 = 65_532;
-const PASSWD: &str = "passwd";
-
-/// Adds the container `phones`, which starts before the command and ends after it. `secret` is the name of the Job.
-pub fn adapt(pod: &mut Value, secret: &str, helper_image: &str) {
-    let from_secret = |name: &str, is_optional: bool| json!({"name": name, "valueFrom": {"secretKeyRef": {"name": secret, "key": name, "optional": is_optional}}});
-
-    let mut variables = Vec::new();
-    environment::adapt_to_tunnel(&mut variables, ADB_PORT);
-    let variables = variables.iter().map(|(name, value)| json!({"name": name, "value": value}));
-    for variable in variables.chain(NAMES.map(|name| from_secret(name, true))) {
-        push(&mut pod["containers"][0]["env"], variable);
-    }
-
-    let tunnel = json!({
-        "name": container::PHONES,
-        "image": helper_image,
-        "imagePullPolicy": pull_policy(helper_image),
-        "args": ["run-files", "phones"],
-        "env": [from_secret(KEY_VARIABLE, false), from_secret(LOGIN_VARIABLE, false)],
-        "restartPolicy": "Always",
-        // The run has a limit of its own for its start.
-        "startupProbe": {"exec": {"command": ["test", "-e", READY_FILE]}, "periodSeconds": 1, "failureThreshold": 600},
-        // Each adb connection is a process.
-        "resources": {"requests": {"cpu": "100m", "memory": "64Mi"}, "limits": {"memory": "1Gi"}},
-        "terminationMessagePolicy": "FallbackToLogsOnError",
-        "securityContext": {
-            "runAsUser": USER, "runAsGroup": USER, "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true,
-            "capabilities": {"drop": ["ALL"]},
-        },
-        "volumeMounts": [{"name": "tunnel", "mountPath": "/tmp"}, {"name": PASSWD, "mountPath": "/etc/passwd", "subPath": PASSWD}],
-    });
-    let passwd = json!({"secretName": secret, "items": [{"key": PASSWD, "path": PASSWD}]});
-
-    push(&mut pod["initContainers"], tunnel);
-    push(&mut pod["volumes"], json!({"name": "tunnel", "emptyDir": {"medium": "Memory"}}));
-    push(&mut pod["volumes"], json!({"name": PASSWD, "secret": passwd}));
-}
 
 /// Writes what the pod needs to log in. Returns why that would not work yet: sshd bars an address whose logins keep failing.
 pub async fn open(

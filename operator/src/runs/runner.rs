@@ -3,8 +3,7 @@
 use hatrack_api::build::{self, Build, REGISTRY};
 use serde_json::{Value, json};
 
-use super::container::{literal, push};
-use super::objects::selector;
+use super::container::{literal, push, selector};
 
 /// How long a runner waits for a machine that is lost, before Kubernetes evicts it.
 const LOST_SECONDS: u32 = 60;
