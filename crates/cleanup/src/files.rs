@@ -1,10 +1,10 @@
 //! The files and folders below one folder. Links are not followed.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::moved::Identities;
+use crate::moved::{Identities, Recorded, move_back};
 use crate::phone::{Error, Phone, last_words, quoted, short};
 
 /// A wearer can take the permissions from its own folders. `rm` always removes a link, so `chmod` never follows one.
@@ -68,17 +68,32 @@ async fn open_again(phone: &Phone, folder: &str, before: &Paths) -> Result<(), E
     Ok(())
 }
 
+/// `before` is by the folder. Nothing is removed until all that was moved is back.
+pub async fn restore(phone: &Phone, before: &BTreeMap<String, Paths>) -> Vec<Result<(), Error>> {
+    let mut results = Vec::new();
+    let mut recorded = Vec::new();
+    for (folder, paths) in before {
+        results.push(open_again(phone, folder, paths).await);
+        recorded.push(Recorded { folder, identities: &paths.identities, depth: paths.depth() });
+    }
+
+    results.push(move_back(phone, &recorded).await);
+    if results.iter().all(Result::is_ok) {
+        for (folder, paths) in before {
+            results.push(remove_new(phone, folder, paths).await);
+        }
+    }
+    results
+}
+
 /// It goes down one level at a time, so that a large new folder need not be listed.
-pub async fn remove_new(phone: &Phone, folder: &str, before: &Paths) -> Result<(), Error> {
+async fn remove_new(phone: &Phone, folder: &str, before: &Paths) -> Result<(), Error> {
     let new = async |depth: usize| {
         let mut paths = list(phone, folder, &format!("-maxdepth {depth}")).await?.paths;
         paths.retain(|path| !before.may_have(&key(folder, path)));
 
         Ok::<_, Error>(paths)
     };
-
-    open_again(phone, folder, before).await?;
-    before.identities.move_back(phone, folder, before.depth()).await?;
 
     for depth in 1..=before.depth() + 1 {
         let paths = new(depth).await?;

@@ -52,9 +52,7 @@ impl Snapshot {
         // One part that fails keeps no other from being cleaned, and the message names all that is left.
         let mut results =
             vec![processes::end_new(phone, &self.processes).await, apps::remove_new(phone, &self.apps).await];
-        for (folder, before) in &self.files {
-            results.push(files::remove_new(phone, folder, before).await);
-        }
+        results.extend(files::restore(phone, &self.files).await);
         results.push(forwards::remove_new(phone, &self.forwards).await);
 
         let mut problems: Vec<String> = results.into_iter().filter_map(|result| Some(result.err()?.0)).collect();

@@ -71,6 +71,36 @@ async fn the_next_wearer_finds_what_was_there_before_and_nothing_else() {
 }
 
 #[tokio::test]
+async fn files_go_back_to_their_places_however_they_were_moved() {
+    const FILES: &str = "adb shell 'cd /data; find local/tmp download | sort; grep -r . local/tmp download | sort'";
+
+    if !is_root("adbd") {
+        return;
+    }
+    let lab = Lab::cleaning(1, json!({"cleanPhones": true}), &["/data/local/tmp", "/data/download"]).await;
+    let old = "mkdir /data/download; cd /data/local/tmp; mkdir -p lib tree/empty; \
+        for file in lib/a.so log log.1 out left right photo; do echo $file >$file; done";
+    lab.does(lab.direct(), &format!("adb shell '{old}'")).await;
+    let before = lab.does(lab.direct(), FILES).await;
+
+    let tunnel = lab.connect("ada", "").await;
+    let moves = [
+        "cd /data/local/tmp",
+        "mv lib lib.old; mkdir lib.new; ln -s lib.new lib; chmod 555 lib.old",
+        "mv log.1 log.2; mv log log.1; echo new >log",
+        "mv out out.old; mkdir out; mv out.old out/inside",
+        "mv left between; mv right left; mv between right",
+        "mv photo /data/download",
+        "mv tree renamed",
+    ];
+    lab.does(tunnel.port, &format!("adb shell 'set -e; {}'", moves.join("; "))).await;
+    tunnel.close().await;
+
+    lab.cluster.wears(&[]).await;
+    assert_eq!(lab.does(lab.direct(), FILES).await, before);
+}
+
+#[tokio::test]
 async fn a_phone_that_cannot_be_cleaned_is_not_handed_out_and_says_why() {
     if !is_root("adbd") {
         return;

@@ -41,7 +41,12 @@ impl Tunnel {
 
 impl Lab {
     /// The hat gives all phones, and has a tunnel and this further spec. The agent connects the phones.
-    pub async fn start(count: usize, mut spec: Value) -> Self {
+    pub async fn start(count: usize, spec: Value) -> Self {
+        Self::cleaning(count, spec, &["/data/local/tmp"]).await
+    }
+
+    /// The same with these `cleanup.folders`.
+    pub async fn cleaning(count: usize, mut spec: Value, folders: &[&str]) -> Self {
         let folder = TempDir::new().unwrap();
         let home = TempDir::new().unwrap();
         let sshd = Sshd::start(&program("hatrack-agent").unwrap(), &folder.path().join("hatrack-agent.toml")).await;
@@ -55,10 +60,11 @@ impl Lab {
 
         let tables = format!(
             "[adb]\nserver = '{}'\nphones = {}\nreconnect = '200ms'\ncheck = '500ms'\nphone-deadline = '1m'\n\
-             [cleanup]\nretry = '300ms'\ncommand = '! [ -e /data/unclean ]'\n\
+             [cleanup]\nfolders = {}\nretry = '300ms'\ncommand = '! [ -e /data/unclean ]'\n\
              [tunnel]\naddress = '127.0.0.1'\nport = {}\nhost-key = '{}'\n",
             server.address(),
             json!(phones.iter().map(Android::address).collect::<Vec<_>>()),
+            json!(folders),
             sshd.port(),
             sshd.host_key().display(),
         );
