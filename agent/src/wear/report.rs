@@ -2,6 +2,7 @@
 
 use hatrack_api::cluster_node::{HatAssignment, HealthState, WornHat, WornState};
 use hatrack_api::health::{DEGRADED_PREFIX, Problem, Reason};
+use hatrack_discover::phone::adb_serial;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::manager::named;
@@ -134,11 +135,15 @@ fn with_missing_devices(
     let Some(observation) = observation.filter(|_| !matches!(state, WornState::Stopped | WornState::Stopping)) else {
         return message;
     };
-    let is_usable = |name: &&String| {
-        assigned_devices(observation, assignment)
-            .any(|device| device.name == **name && device.health.state != HealthState::Unusable)
+    let lost = |name: &String| match assigned_devices(observation, assignment).find(|device| device.name == *name) {
+        Some(device) if device.health.state != HealthState::Unusable => None,
+        // The wearer's tools know some phones only by their address or USB port.
+        device => Some(match device.and_then(adb_serial).filter(|serial| serial.contains(':')) {
+            Some(serial) => format!("{name} ({serial})"),
+            None => name.clone(),
+        }),
     };
-    let lost: Vec<&str> = assignment.devices.iter().filter(|name| !is_usable(name)).map(String::as_str).collect();
+    let lost: Vec<String> = assignment.devices.iter().filter_map(lost).collect();
     if lost.is_empty() {
         return message;
     }

@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use crate::assert_golden;
+use crate::golden::samples;
 use crate::golden::society::{self, hat, policy};
 use crate::golden::transcript::Session;
 
@@ -24,4 +25,22 @@ fn fewer_devices_than_the_hat_grants_are_requested() {
     session.run("wear plain --cluster lab --grace 10m -- true").run("wear plain --cluster lab --grace 10m");
     session.run("adb trainer --cluster lab");
     assert_golden!("wear-devices", session);
+}
+
+#[test]
+fn why_names_the_number_of_devices_that_a_machine_can_give() {
+    let mut session = Session::new();
+    let needs = |class: &str| json!({"requirements": {"devices": [{"name": "all", "class": class, "count": 30}]}});
+    let lab = session.folder().join("lab");
+    samples::write(&samples::three(), &lab);
+    society::write(&lab, &[policy(), hat("trainer", needs("gpu")), hat("tester", needs("phone"))]);
+
+    session.machine("server-8gpu");
+    assert!(session.command("register --cluster lab --name a --root machine").output().unwrap().status.success());
+
+    for (user, hat) in [("ada", "trainer"), ("bob", "tester")] {
+        session.set("USER", user).run(&format!("wear {hat} --cluster lab --name {user}"));
+        session.run(&format!("why {user} --cluster lab"));
+    }
+    assert_golden!("why-too-few", session);
 }

@@ -46,7 +46,7 @@ async fn the_work_goes_on_without_one_phone_if_the_hat_says_so() {
     let [first, second] = [0, 1].map(|index| lab.phones[index].address());
 
     lab.phones[0].unplug().await;
-    tunnel.running.program.says("missing or unusable").await;
+    tunnel.running.program.says(&format!("({first}) missing or unusable")).await;
     lab.does(tunnel.port, &format!("adb -s {first} wait-for-disconnect; adb -s {second} shell true")).await;
 
     lab.phones[0].plug_in();

@@ -110,21 +110,24 @@ pub async fn until_worn(
     uid: &str,
     printer: &Printer,
 ) -> anyhow::Result<ClusterNodeStatus> {
-    let (began, mut is_reported) = (Instant::now(), false);
+    let began = Instant::now();
+    let mut is_reported = false;
+
     while began.elapsed() < START_TIMEOUT {
         let found = cluster.get::<ClusterNode>(node).await?.ok_or_else(|| cluster.not_found::<ClusterNode>(node))?;
         let status = found.status.unwrap_or_default();
         let is_active =
             status.hats.iter().flatten().any(|hat| hat.binding == uid && hat.phase == Phase::Active.as_str());
-        let worn = status.worn.iter().flatten().find(|worn| worn.binding == uid && worn.state != WornState::Starting);
-        if let Some(worn) = worn.filter(|_| is_active) {
+        let worn = status.worn.iter().flatten().find(|worn| worn.binding == uid);
+        if let Some(worn) = worn.filter(|worn| is_active && worn.state != WornState::Starting) {
             if !worn.message.is_empty() {
                 printer.note(&format!("{node} reports: {}", worn.message));
             }
             return Ok(status);
         }
         if began.elapsed() > POLL.1 && !std::mem::replace(&mut is_reported, true) {
-            printer.note(&format!("waiting for {node} to start the hat"));
+            let cause = worn.filter(|worn| !worn.message.is_empty()).map(|worn| format!(" ({})", worn.message));
+            printer.note(&format!("waiting for {node} to start the hat{}", cause.unwrap_or_default()));
         }
         sleep((began.elapsed() / 4).clamp(POLL.0, POLL.1)).await;
     }

@@ -142,7 +142,7 @@ impl Advisor<'_> {
             )
         } else if let Some(expression) = failing {
             format!("correct the expression `{expression}` {}; `has()` checks for a field that can be absent", edit())
-        } else if let Some(advice) = self.maintenance() {
+        } else if let Some(advice) = self.maintenance().or_else(|| self.too_few()) {
             advice
         } else if let Some(node) = &self.binding.spec.node_name {
             format!(
@@ -250,6 +250,34 @@ impl Advisor<'_> {
         };
 
         self.nodes.iter().find_map(advice).filter(|_| never(self.world, self.uid, self.now).is_none())
+    }
+
+    /// The remedy if even an idle node has too few devices that work.
+    fn too_few(&self) -> Option<String> {
+        let shortages = self.nodes.iter().filter_map(|(node, fit)| match fit {
+            Err(Misfit::TooFew { class, has, in_use: false, .. }) => Some((*has, node, *class)),
+            _ => None,
+        });
+        let (has, node, class) = shortages.max()?;
+
+        // The message does not say which of several requests for a class is short.
+        let requests = &self.world.hat(&self.binding.spec.hat)?.spec.requirements.as_ref()?.devices;
+        let [request] = requests.iter().filter(|request| request.class == class).collect::<Vec<_>>()[..] else {
+            return None;
+        };
+
+        let option = cluster_option(self.folder);
+        let fewer = format!(
+            "run `hatrack release {}{option}` and ask again with `--devices {}={has}`",
+            self.name(),
+            request.name
+        );
+        let is_broken = |device: &Device| device.class == class && !device.health.is_usable();
+        Some(if self.world.node(node)?.devices().iter().any(is_broken) {
+            format!("repair the unusable {class}s of {node}, which `hatrack devices {node}{option}` shows, or {fewer}")
+        } else {
+            format!("add {class}s to {node}, or {fewer}")
+        })
     }
 
     /// Whether a node might fit if it had a tunnel.
