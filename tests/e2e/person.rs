@@ -1,6 +1,7 @@
 //! Somebody who types `hatrack`: a person with a certificate or a service account with a token, each with the roles that
 //! `k8s/rbac/people.yaml` has for those who edit.
 
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -27,6 +28,11 @@ pub struct Person<'a> {
     user: String,
     spiffe_id: String,
     kubeconfig: PathBuf,
+    path: OsString,
+}
+
+fn path() -> OsString {
+    std::env::var_os("PATH").unwrap_or_default()
 }
 
 /// A `hatrack` that has ended.
@@ -46,14 +52,14 @@ impl<'a> Person<'a> {
         policies.patch("default", &PatchParams::apply(&user), &Patch::Apply(row)).await.unwrap();
         let certificate = cluster.plane.client_certificate(&user, &[], PATIENCE * 60).unwrap();
         let kubeconfig = cluster.plane.kubeconfig_for(&certificate).unwrap();
-        Self { cluster, user, spiffe_id, kubeconfig }.edits().await
+        Self { cluster, user, spiffe_id, kubeconfig, path: path() }.edits().await
     }
 
     /// Somebody with a certificate of these groups, and no role of hatrack.
     pub fn of_groups(cluster: &'a Cluster, name: &str, groups: &[&str]) -> Self {
         let certificate = cluster.plane.client_certificate(name, groups, PATIENCE * 60).unwrap();
         let kubeconfig = cluster.plane.kubeconfig_for(&certificate).unwrap();
-        Self { cluster, user: name.to_owned(), spiffe_id: String::new(), kubeconfig }
+        Self { cluster, user: name.to_owned(), spiffe_id: String::new(), kubeconfig, path: path() }
     }
 
     /// A service account of the tenant's namespace, with a token from the API server.
@@ -68,7 +74,7 @@ impl<'a> Person<'a> {
         std::fs::write(&kubeconfig, document.to_string()).unwrap();
         let user = format!("system:serviceaccount:{}:{name}", cluster.namespace);
         let spiffe_id = format!("spiffe://cluster.local/ns/{}/sa/{name}", cluster.namespace);
-        Self { cluster, user, spiffe_id, kubeconfig }.edits().await
+        Self { cluster, user, spiffe_id, kubeconfig, path: path() }.edits().await
     }
 
     /// Gives somebody the roles of those who edit.
@@ -127,11 +133,17 @@ impl<'a> Person<'a> {
         soon(&format!("that {} is known", self.user), asked).await;
     }
 
+    /// From now on, `hatrack` finds the programs of this folder first.
+    pub fn prefers(&mut self, folder: &Path) {
+        self.path =
+            std::env::join_paths([folder.to_owned()].into_iter().chain(std::env::split_paths(&path()))).unwrap();
+    }
+
     /// `hatrack`, with the words of `line` as its arguments.
     fn command(&self, line: &str) -> Command {
         let mut command = Command::new(program("hatrack").unwrap());
         command.args(line.split_whitespace()).env_clear().env("KUBECONFIG", &self.kubeconfig);
-        command.env("PATH", std::env::var_os("PATH").unwrap_or_default());
+        command.env("PATH", &self.path);
         command
     }
 

@@ -1,5 +1,6 @@
 //! People use the phones of a machine from another computer. sshd, ssh, adb and systemd are real; three phones answer over TCP.
 
+use std::fs;
 use std::process::Stdio;
 
 use hatrack_api::{Hat, HatBinding};
@@ -230,6 +231,35 @@ async fn killed_program_loses_its_hat_and_a_wrong_host_key_is_refused() {
         refused.stderr
     );
     lab.cluster.wears(&[]).await;
+}
+
+/// An ssh that changes the request for a session of questions into one that the gate does not know, as that of 0.1.0 does not know this.
+const SSH_OF_OLDER_GATE: &str = r#"#!/bin/bash
+size=$(dd bs=1 count=4 status=none)
+request=$(dd bs=1 count=$((16#$size)) status=none)
+echo "$request" >>"$0.log"
+PATH=${PATH#*:} exec ssh "$@" < <(printf %s "$size${request/hatrack-questions/something-unknown}"; exec cat 2>/dev/null)
+"#;
+
+#[tokio::test]
+async fn older_gate_answers_each_question_in_a_session_of_its_own() {
+    if !is_root("sshd") {
+        return;
+    }
+    let lab = Lab::start().await;
+    let programs = TempDir::new().unwrap();
+    let ssh = programs.path().join("ssh");
+    fs::write(ssh.with_extension("sh"), SSH_OF_OLDER_GATE).unwrap();
+    lab.does(0, &format!("install {0}.sh {0}", ssh.display())).await;
+
+    let mut ada = lab.wearer("ada").await;
+    ada.prefers(programs.path());
+    let (_ide, port) = lab.connect(&ada, "ide", "").await;
+    assert_eq!(lab.does(port, "adb devices; adb devices").await.matches("\tdevice").count(), 4);
+
+    let requests = fs::read_to_string(ssh.with_extension("log")).unwrap();
+    assert!(requests.contains("host:hatrack-questions"), "{requests}");
+    assert_eq!(requests.matches("host:devices").count(), 2, "{requests}");
 }
 
 #[tokio::test]

@@ -28,7 +28,7 @@ pub async fn run(verb: RunFiles) -> anyhow::Result<Exit> {
         RunFiles::Prepare { preparation } => prepare::run(preparation).await?,
         #[cfg(target_os = "linux")]
         RunFiles::Store(options) => return crate::exit::until_terminated(store::run(options)).await,
-        RunFiles::Phones => return crate::exit::until_terminated(phones::run()).await,
+        RunFiles::Phones => return Box::pin(phones::run()).await,
         RunFiles::Receive { sha256, bytes, keep_modes } => {
             let target = if *keep_modes { Target::Runner } else { Target::Pod };
             receive(io::stdin().take(*bytes), sha256, Path::new("."), target)?;

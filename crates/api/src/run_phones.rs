@@ -16,6 +16,9 @@ pub const LOGIN_VARIABLE: &str = "HATRACK_TUNNEL_LOGIN";
 /// Exists once the tunnel is open. The command starts only then.
 pub const READY_FILE: &str = "/tmp/ready";
 
+/// The exit code of the container after the command, if the tunnel has broken at some time.
+pub const INTERRUPTED: u8 = 3;
+
 /// Where the container logs in, and for what.
 #[derive(Serialize, Deserialize, Debug)]
 #[serde(rename_all = "camelCase")]

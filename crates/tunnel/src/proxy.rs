@@ -26,9 +26,9 @@ const TIMEOUT: Duration = Duration::from_mins(1);
 const REVERSE: &[u8] = b"reverse:";
 
 /// Serves adb clients until it is dropped, which closes their connections and forwarded ports.
-pub async fn serve(listener: TcpListener, ssh: Ssh) {
+pub async fn serve(listener: TcpListener, ssh: impl Into<Arc<Ssh>>) {
     let proxy = Arc::new(Proxy {
-        ssh: Arc::new(ssh),
+        ssh: ssh.into(),
         forwards: Forwards::default(),
         reverses: Reverses::default(),
         questions: Questions::default(),

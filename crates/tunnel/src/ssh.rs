@@ -1,6 +1,7 @@
 //! Sessions at the gate of a machine, which share one ssh connection.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
@@ -33,6 +34,9 @@ const SESSION_WAIT: Duration = Duration::from_secs(20);
 /// Time between two such logins. sshd drops connections while more than ten are logging in.
 const LOGIN_PACE: Duration = Duration::from_millis(200);
 
+/// The gates of a hat that has ended close one after the other, within this time.
+const LAST_GATE: Duration = Duration::from_millis(500);
+
 /// The gate of one binding.
 pub struct Ssh {
     client: Client,
@@ -41,6 +45,7 @@ pub struct Ssh {
     /// As [`Access::open`](crate::access::Access::open) takes it.
     binding: String,
     connection: Mutex<Connection>,
+    has_lost_connection: AtomicBool,
     places: Arc<Semaphore>,
     pace: Mutex<()>,
 }
@@ -73,6 +78,7 @@ impl Ssh {
             machine,
             binding: format!("{hat} {uid}"),
             connection: Mutex::new(Connection::None),
+            has_lost_connection: AtomicBool::new(false),
             places: Arc::new(Semaphore::new(SHARED_SESSIONS)),
             pace: Mutex::new(()),
         })
@@ -82,6 +88,17 @@ impl Ssh {
     pub async fn connect(&self) -> anyhow::Result<()> {
         *self.connection.lock().await = Connection::Open(Box::new(self.log_in().await?));
         Ok(())
+    }
+
+    /// Whether a connection has ended since the first login, with all its sessions. The end of the hat ends it too.
+    pub async fn was_interrupted(&self) -> bool {
+        let ends = async {
+            if let Connection::Open(first) = &mut *self.connection.lock().await {
+                _ = first.process.wait().await;
+            }
+        };
+
+        timeout(LAST_GATE, ends).await.is_ok() || self.has_lost_connection.load(Ordering::Relaxed)
     }
 
     /// A new session. If the connection has ended, it is made again.
@@ -99,6 +116,7 @@ impl Ssh {
             Connection::Failed { at, .. } => at.elapsed() < LOGIN_PAUSE,
         };
         if !is_current {
+            self.has_lost_connection.fetch_or(matches!(*connection, Connection::Open(_)), Ordering::Relaxed);
             *connection = match self.log_in().await {
                 Ok(first) => Connection::Open(Box::new(first)),
                 // The first login has worked.

@@ -37,7 +37,7 @@ impl Kept {
         push(&mut pod["volumes"], json!({"name": "home", "emptyDir": {}}));
 
         // The plugin ends a hat with a node after 20 s, whatever the pod has. So only a drain gets the longer time.
-        if let Some(seconds) = limits.stop_seconds.filter(|_| origin.node.is_some() || origin.phones.is_some()) {
+        if let Some(seconds) = limits.stop_seconds.filter(|_| origin.node.is_some()) {
             pod["terminationGracePeriodSeconds"] = json!(i64::from(seconds).max(STOP_SECONDS));
         }
 

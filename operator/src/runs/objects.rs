@@ -353,6 +353,7 @@ pub fn subjects(wearer: &str, account: Option<&ServiceAccountRef>, policy: Optio
 mod tests {
     use hatrack_api::Hat;
     use hatrack_fixtures::released::{self, is_whole};
+    use hatrack_store::record::Record;
     use serde::de::DeserializeOwned;
 
     use super::*;
@@ -392,5 +393,22 @@ mod tests {
         let job = job(&binding, Some(&hat.spec), &Storage::Pod(None), "helper").unwrap();
         let affinity = &job["spec"]["template"]["spec"]["affinity"]["nodeAffinity"];
         assert_eq!(affinity["requiredDuringSchedulingIgnoredDuringExecution"], selector("gpu-2"));
+    }
+
+    #[test]
+    fn a_run_with_phones_has_its_time_to_save_but_does_not_outlast_its_hat() {
+        let objects = released::with("runs/objects.json").into_iter().next().unwrap().objects("runs/objects.json");
+        let mut binding: HatBinding = read(&objects, "HatBinding");
+        binding.spec.run.as_mut().unwrap().keep = true;
+
+        let mut hat = read::<Hat>(&objects, "Hat").spec;
+        hat.requirements = serde_json::from_value(json!({"devices": [{"name": "phones", "class": "phone"}]})).unwrap();
+        hat.run.as_mut().unwrap().stop_seconds = Some(120);
+
+        let kept = Kept { record: Record::new(&binding, Some(&hat)).unwrap(), from: None, stores: Vec::new() };
+        let job = job(&binding, Some(&hat), &Storage::Node(Box::new(kept)), "helper").unwrap();
+        let pod = &job["spec"]["template"]["spec"];
+        assert_eq!((&pod["terminationGracePeriodSeconds"], &pod["affinity"]), (&json!(STOP_SECONDS), &Value::Null));
+        assert!(pod["containers"][0]["command"].as_array().unwrap().contains(&json!("--stop-seconds=120")));
     }
 }

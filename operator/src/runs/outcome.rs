@@ -11,7 +11,7 @@ use kube::ResourceExt;
 use super::state;
 
 /// The state that each beginning of a cause leads to. All others are failures.
-const STATES: [(&str, State); 11] = [
+const STATES: [(&str, State); 12] = [
     (state::TERM_ENDED, State::TimedOut),
     (state::TAKEN_OFF, State::Cancelled),
     (state::REVOKED, State::Cancelled),
@@ -23,6 +23,7 @@ const STATES: [(&str, State); 11] = [
     (state::POD_DELETED, State::Interrupted),
     (state::RESTARTED, State::Interrupted),
     (state::SIGNALLED_BY_MACHINE, State::Interrupted),
+    (state::TUNNEL_BROKE, State::Interrupted),
 ];
 
 /// Notes how a run that has not ended stands.

@@ -67,12 +67,17 @@ pub async fn open(
 
 /// Where the key can log in now, or why it cannot.
 fn gate(status: &ClusterNodeStatus, binding: &str, key: &str) -> Result<Tunnel, String> {
-    let has_key =
-        status.hats.iter().flatten().any(|hat| hat.binding == binding && hat.tunnel_key.as_deref() == Some(key));
-    let worn = status.worn.iter().flatten().find(|worn| worn.binding == binding);
+    let assigned =
+        status.hats.iter().flatten().find(|hat| hat.binding == binding && hat.tunnel_key.as_deref() == Some(key));
+    let assigned = assigned.ok_or("has not got the key of the run from the operator yet")?;
 
-    match worn {
-        _ if !has_key => Err("has not got the key of the run from the operator yet".to_owned()),
+    // The variables of the command name all its phones, and cannot change later.
+    let is_there = |name: &&String| status.devices.iter().flatten().any(|device| device.name == **name);
+    if let Some(absent) = assigned.devices.iter().find(|name| !is_there(name)) {
+        return Err(format!("is missing {absent}"));
+    }
+
+    match status.worn.iter().flatten().find(|worn| worn.binding == binding) {
         Some(worn) if worn.state != WornState::Starting => {
             status.tunnel.clone().ok_or_else(|| "has no tunnel".to_owned())
         }
@@ -134,6 +139,14 @@ mod tests {
 
         assert!(may_log_in("own", "Running"));
         assert!(!may_log_in("other", "Running") && !may_log_in("own", "Starting"));
+    }
+
+    #[test]
+    fn the_pod_waits_for_a_phone_that_is_away() {
+        let mut status = status("a", "own", "Running");
+        status.hats.as_mut().unwrap()[0].devices = vec!["phone-a".to_owned()];
+
+        assert_eq!(gate(&status, "u", "own").unwrap_err(), "is missing phone-a");
     }
 
     #[test]

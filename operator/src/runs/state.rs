@@ -3,7 +3,7 @@
 use hatrack_api::hat_binding::Phase;
 use hatrack_api::health::{self, Reason};
 use hatrack_api::run::{COMMAND_ENDED, OUT_OF_MEMORY, RAN_OUT_OF_MEMORY, annotation, container};
-use hatrack_api::{HatBinding, HatSwapSpec, build};
+use hatrack_api::{HatBinding, HatSwapSpec, build, run_phones};
 use hatrack_entrypoint::{Ending, Report};
 use hatrack_hats::lifecycle::Cause;
 use jiff::{SignedDuration, Timestamp};
@@ -23,6 +23,10 @@ pub const EVICTED: &str = "its pod was evicted";
 pub const POD_ENDED: &str = "Kubernetes has ended its pod";
 pub const RESTARTED: &str = "its machine has restarted";
 pub const SIGNALLED_BY_MACHINE: &str = "the command was ended by signal 15, which its machine has sent";
+pub const TUNNEL_BROKE: &str = "the command has failed after the connection to its phones was lost";
+
+/// How long after a command the container `phones` may take to end.
+const TUNNEL_END: SignedDuration = SignedDuration::from_secs(30);
 
 /// The clocks of two machines may differ by so much.
 const SKEW: SignedDuration = SignedDuration::from_secs(5);
@@ -127,6 +131,26 @@ pub fn own_end(job: &Job, pod: Option<&Pod>, expires_at: Timestamp, binding: Opt
         |report| report.ending != Ending::Signalled,
     );
     is_own.then(|| of_command(pod, end, binding))
+}
+
+/// Whether a command has failed after the tunnel to its phones had broken, as it does at the end of the hat. `None` while that is not known yet.
+pub fn failed_without_phones(pod: &Pod, now: Timestamp) -> Option<bool> {
+    let failure = end_of_command(pod).filter(|end| end.exit_code != 0);
+    let Some((failure, tunnel)) = failure.zip(state(pod, container::PHONES)) else { return Some(false) };
+    if let Some(end) = &tunnel.terminated {
+        return Some(end.exit_code == i32::from(run_phones::INTERRUPTED));
+    }
+
+    // The kubelet ends that container after all others.
+    let is_recent = failure.finished_at.as_ref().is_some_and(|time| now.duration_since(time.0) < TUNNEL_END);
+    (!is_recent || serves_results(pod)).then_some(false)
+}
+
+/// Since when a pod has had a node. `now` while it waits for one.
+pub fn scheduled_at(pod: &Pod, now: Timestamp) -> Option<Timestamp> {
+    let found = pod.status.as_ref()?.conditions.iter().flatten().find(|found| found.type_ == "PodScheduled")?;
+
+    if found.status == "True" { Some(found.last_transition_time.as_ref()?.0) } else { Some(now) }
 }
 
 fn is_runner(pod: &Pod) -> bool {
@@ -307,5 +331,23 @@ mod tests {
             serde_json::from_value(json!({"metadata": {}, "status": {"initContainerStatuses": [tunnel]}})).unwrap();
 
         assert_eq!(waits(&pod).unwrap(), "no tunnel; caused by: refused");
+    }
+
+    #[test]
+    fn a_failure_is_the_commands_own_unless_its_tunnel_has_broken() {
+        let of = |code: i32, tunnel: &serde_json::Value, seconds: i64| {
+            let end = json!({"terminated": {"exitCode": code, "finishedAt": Timestamp::UNIX_EPOCH}});
+            let status = json!({"containerStatuses": [{"name": "command", "state": end}], "initContainerStatuses": [{"name": "phones", "state": tunnel}]});
+            let pod = serde_json::from_value(json!({"metadata": {}, "status": status})).unwrap();
+
+            failed_without_phones(&pod, Timestamp::from_second(seconds).unwrap())
+        };
+        let ended = |code: u8| json!({"terminated": {"exitCode": code}});
+        let running = json!({"running": {}});
+
+        assert_eq!(of(1, &ended(run_phones::INTERRUPTED), 1), Some(true));
+        assert_eq!(of(0, &ended(run_phones::INTERRUPTED), 1), Some(false));
+        assert_eq!(of(1, &ended(0), 1), Some(false));
+        assert_eq!([1, 30].map(|seconds| of(1, &running, seconds)), [None, Some(false)]);
     }
 }

@@ -90,6 +90,13 @@ impl Run<'_> {
                 return Box::pin(self.go_on()).await;
             };
 
+            let ended = self.pod.as_ref().filter(|_| cause.starts_with(run::COMMAND_ENDED));
+            let cause = match ended.map_or(Some(false), |pod| state::failed_without_phones(pod, self.now)) {
+                None => return Ok(WHILE_STARTING),
+                Some(true) => lost.clone().unwrap_or_else(|| state::TUNNEL_BROKE.to_owned()),
+                Some(false) => cause,
+            };
+
             self.record_peak().await?;
             // A short command can end before its pod was seen. To the wearer, a cause without a pod means that it has never started.
             if lost.is_none() || has_ended_by_itself || self.pod.as_ref().is_some_and(state::has_started) {
@@ -224,7 +231,10 @@ impl Run<'_> {
         state::ended(&self.job, self.pod.as_ref(), had_pod, self.binding.as_ref()).or_else(|| {
             // Files from a store take as long as they take. Their container gives up by itself if they stall.
             let pod = self.pod.as_ref().filter(|_| self.origin.is_submitted);
-            let since = pod.and_then(state::prepared_at).unwrap_or(self.job.creation_timestamp()?.0);
+            // Placement has found room for other runs. One with phones waits for that here, at most for its term.
+            let scheduled =
+                pod.filter(|_| self.origin.phones.is_some()).and_then(|pod| state::scheduled_at(pod, self.now));
+            let since = pod.and_then(state::prepared_at).or(scheduled).unwrap_or(self.job.creation_timestamp()?.0);
             let age = if pod.is_some_and(state::is_working) { 0 } else { self.now.as_second() - since.as_second() };
 
             let limit = self.origin.start_seconds;

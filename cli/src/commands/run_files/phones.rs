@@ -1,27 +1,34 @@
 //! The container `phones` of a run: this end of the tunnel, on the loopback of the pod.
 
 use std::net::Ipv4Addr;
+use std::sync::Arc;
 
 use anyhow::Context;
-use hatrack_api::run_phones::{ADB_PORT, KEY_VARIABLE, LOGIN_VARIABLE, Login, READY_FILE};
+use hatrack_api::run_phones::{ADB_PORT, INTERRUPTED, KEY_VARIABLE, LOGIN_VARIABLE, Login, READY_FILE};
 use hatrack_tunnel::key::Key;
 use hatrack_tunnel::proxy;
 use hatrack_tunnel::ssh::Ssh;
 use tokio::net::TcpListener;
 
-use crate::exit::Exit;
+use crate::exit::{Exit, until_terminated};
 
-/// The kubelet starts it again after a failure.
+/// The kubelet starts it again after a failure, and ends it after the command.
 pub async fn run() -> anyhow::Result<Exit> {
     let variable = |name| std::env::var(name).with_context(|| format!("{name} is not set"));
     let login: Login = serde_json::from_str(&variable(LOGIN_VARIABLE)?).context("the login is invalid")?;
     let key = Key::import(tempfile::tempdir()?, &variable(KEY_VARIABLE)?, &login.public_key)?;
 
-    let ssh = Ssh::new(key, login.machine, &login.hat, &login.binding)?;
+    let ssh = Arc::new(Ssh::new(key, login.machine, &login.hat, &login.binding)?);
+    until_terminated(serve(&ssh)).await?;
+
+    Ok(if ssh.was_interrupted().await { Exit::Code(INTERRUPTED) } else { Exit::Success })
+}
+
+async fn serve(ssh: &Arc<Ssh>) -> anyhow::Result<Exit> {
     ssh.connect().await?;
 
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, ADB_PORT)).await.context("failed to listen")?;
     std::fs::write(READY_FILE, "").context("failed to say that the tunnel is open")?;
-    proxy::serve(listener, ssh).await;
+    proxy::serve(listener, Arc::clone(ssh)).await;
     Ok(Exit::Success)
 }

@@ -182,7 +182,51 @@ fn wrong_socket() -> Refusal {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
+    use hatrack_adb::wire::{self, OKAY};
+    use tokio::net::TcpListener;
+
     use super::*;
+
+    /// An adb server with one phone of Android 7, whose adbd reads a port with `atoi`, and chooses one for 0 without naming it.
+    async fn serve_old_phone(listener: TcpListener) {
+        let mut listeners: BTreeMap<String, String> = BTreeMap::new();
+
+        while let Ok((mut client, _)) = listener.accept().await {
+            wire::read_block(&mut client).await.unwrap();
+            client.write_all(OKAY).await.unwrap();
+
+            let request = wire::read_text(&mut client).await.unwrap();
+            let answer = if let Some(added) = request.strip_prefix("reverse:forward:norebind:") {
+                let (from, to) = added.split_once(';').unwrap();
+                listeners.insert(from.to_owned(), to.to_owned());
+                OKAY.to_vec()
+            } else if let Some(from) = request.strip_prefix("reverse:killforward:") {
+                listeners.remove(from).unwrap();
+                OKAY.to_vec()
+            } else {
+                wire::block(
+                    listeners.iter().map(|(from, to)| format!("host {from} {to}\n")).collect::<Vec<_>>().concat(),
+                )
+            };
+            _ = client.write_all(&[OKAY.as_slice(), &answer].concat()).await;
+        }
+    }
+
+    #[tokio::test]
+    async fn a_phone_that_takes_no_host_listens_only_on_the_port_that_was_asked_for() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let phone = Reverses {
+            server: hatrack_adb::Server(listener.local_addr().unwrap()),
+            selection: "host:transport-any".to_owned(),
+        };
+        tokio::spawn(serve_old_phone(listener));
+
+        let reverse = Reverse::new(phone.clone()).unwrap();
+        reverse.listen(b"tcp:8081").await.unwrap();
+        assert_eq!(phone.list().await.unwrap(), format!("host tcp:8081 {}\n", reverse.target()));
+    }
 
     #[test]
     fn a_socket_cannot_name_a_target_or_a_pin() {
@@ -196,7 +240,7 @@ mod tests {
 
     #[tokio::test]
     async fn connections_that_nobody_takes_never_hold_the_adb_server_up() {
-        let silent = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let phone = Reverses { server: hatrack_adb::Server(silent.local_addr().unwrap()), selection: String::new() };
         let reverse = Reverse::new(phone).unwrap();
 

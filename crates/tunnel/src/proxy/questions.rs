@@ -6,12 +6,16 @@ use std::time::{Duration, Instant};
 use hatrack_adb::wire::{self, HEADER};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::Mutex;
+use tokio::time::timeout;
 
 use crate::request::QUESTIONS;
 use crate::ssh::{Session, Ssh};
 
 /// How long a refusal counts.
 const RETRY: Duration = Duration::from_mins(1);
+
+/// How long a question waits for those before it. If the machine's server hangs, each takes a minute.
+const TURN: Duration = Duration::from_secs(2);
 
 #[derive(Default)]
 pub struct Questions(Mutex<Channel>);
@@ -28,7 +32,7 @@ enum Channel {
 impl Questions {
     /// The answer as the client gets it. `None` if the question needs a session of its own, which then also tells what is wrong.
     pub async fn ask(&self, ssh: &Ssh, request: &[u8]) -> Option<Vec<u8>> {
-        let mut channel = self.0.lock().await;
+        let mut channel = timeout(TURN, self.0.lock()).await.ok()?;
 
         // A session that is left in the middle of an answer is not used again.
         let mut session = match std::mem::take(&mut *channel) {

@@ -21,7 +21,8 @@ struct Orchestrator {
     // Fields are dropped in this order.
     _agent: Program,
     phones: Vec<Android>,
-    _others: (Sshd, RealServer, Manager, MachineCopy, TempDir),
+    sshd: Sshd,
+    _others: (RealServer, Manager, MachineCopy, TempDir),
 }
 
 impl Orchestrator {
@@ -64,12 +65,36 @@ impl Orchestrator {
 
         let usable = format!("kubectl get clusternode {NODE} -o 'jsonpath={{.status.summary.phones}}'");
         lab.until("admin", &usable, |phones| phones == "3/3").await;
-        Self { _agent: agent, phones, _others: (sshd, server, systemd, machine, folder) }
+        Self { _agent: agent, phones, sshd, _others: (server, systemd, machine, folder) }
     }
 }
 
+/// As when the machine with the phones reboots.
+async fn is_queued_again_after_its_tunnel_has_broken(lab: &Lab, sshd: &mut Sshd) {
+    let command = "sh -c '[ -e began ] || { touch began; adb shell \"echo up; sleep 3600\"; exit 1; }'";
+    lab.up("cut", &format!("phone-tester --devices phones=1 --requeue 1 -- {command}")).await;
+
+    sshd.restart().await;
+    lab.ends("cut", "Succeeded", &[]).await;
+}
+
+/// The limit is that of the start, and the only node that takes pods is cordoned.
+async fn waits_for_room_beyond_its_limit(lab: &Lab) {
+    lab.admin(r#"kubectl patch hat phone-tester --type merge -p '{"spec": {"run": {"startSeconds": 20}}}'; kubectl cordon node-1"#);
+    lab.expect("ada", "hatrack submit phone-tester --name late --devices phones=1 -- true", 0, &[]);
+    lab.until("ada", "hatrack runs late -o wide", |text| text.contains("unschedulable")).await;
+
+    // A later run with the same limit shows that the time is up.
+    lab.expect("ada", "hatrack submit hasty --name hasty -- true", 0, &[]);
+    lab.ends("hasty", "Failed", &["has not started within 20 s"]).await;
+    lab.expect("ada", "hatrack runs late", 0, &["Starting"]);
+
+    lab.place_on(1);
+    lab.until("ada", "hatrack runs late", |text| text.contains("Succeeded")).await;
+}
+
 pub async fn runs_reach_their_own_phones_on_a_machine_outside_kubernetes(lab: &mut Lab) {
-    let orchestrator = Orchestrator::start(lab).await;
+    let mut orchestrator = Orchestrator::start(lab).await;
     let image = Image::busybox(IMAGE, &Downloads::find().unwrap()).unwrap();
     lab.cluster
         .import(image.program("/bin/adb", Path::new("/usr/bin/adb")).unwrap().link("/root/.android", "/dev/shm"))
@@ -115,6 +140,9 @@ pub async fn runs_reach_their_own_phones_on_a_machine_outside_kubernetes(lab: &m
     assert!(lab.fetched("shards", "results/shard-2.txt").contains("-e numShards 3 -e shardIndex 2"));
     let primes = (0..3).map(|index| lab.fetched("primes", &format!("results/{index}.txt")).lines().count());
     assert_eq!(primes.sum::<usize>(), 303);
+
+    is_queued_again_after_its_tunnel_has_broken(lab, &mut orchestrator.sshd).await;
+    waits_for_room_beyond_its_limit(lab).await;
 
     lab.until("admin", &format!("kubectl get clusternode {NODE} -o 'jsonpath={{.status.hats}}'"), |hats| {
         !hats.contains("binding")
