@@ -20,6 +20,7 @@
 mod act;
 mod backstop;
 mod counts;
+mod streaks;
 
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
@@ -39,6 +40,7 @@ use tokio::time::{sleep, timeout};
 use self::act::{ActionError, Actor, Done};
 pub use self::backstop::Backstop;
 use self::counts::Counts;
+use self::streaks::{MAX_CONFLICTS, Streaks};
 use crate::api_error::{ApiError, Reason};
 use crate::canary::FenceStatus;
 use crate::clock::{Alarm, now};
@@ -47,9 +49,6 @@ use crate::context::{Context, Progress};
 use crate::leader::Leadership;
 use crate::metrics::Decisions;
 use crate::observe::{Cache, ClusterState};
-
-/// Limit of consecutive conflicts. After that, the operator waits before the next decision, and skips an object that changes too often.
-const MAX_CONFLICTS: u32 = 3;
 
 /// Time between two decisions while a kind cannot be listed.
 const UNSYNCED_PERIOD: Duration = Duration::from_secs(1);
@@ -68,7 +67,7 @@ pub struct Decider {
     /// Objects that are skipped, each until a time since boot.
     skipped: BTreeMap<Subject, Duration>,
     /// Conflicts and server errors of each object since the last plan that was carried out.
-    conflicts: BTreeMap<Subject, u32>,
+    conflicts: Streaks<Subject>,
     skip_time: Duration,
     counts: Counts,
     failures: FailureLog,
@@ -97,6 +96,8 @@ const MAX_ANSWERS: NonZeroUsize = NonZeroUsize::new(1000).unwrap();
 struct LaneResult {
     /// Number of actions that were carried out.
     done: usize,
+    /// The objects of those actions.
+    written: Vec<Subject>,
     /// Actions that were not carried out.
     left_out: Lane,
     stop: Option<LaneStop>,
@@ -136,7 +137,7 @@ impl Decider {
             alarm: Alarm::new()?,
             backoff: config.backoff.start(),
             skipped: BTreeMap::new(),
-            conflicts: BTreeMap::new(),
+            conflicts: Streaks::new(),
             skip_time: config.requests.set_aside.get(),
             counts: Counts::default(),
             failures: FailureLog::default(),
@@ -182,7 +183,7 @@ impl Decider {
 
     fn succeeded(&mut self) {
         self.backoff.reset();
-        self.conflicts.clear();
+        self.conflicts = Streaks::new();
         self.failures.log_end("carrying out decisions again");
         self.progress.send_if_modified(|progress| progress.failure.take().is_some());
     }
@@ -223,6 +224,9 @@ impl Decider {
             let mut stops = vec![];
             for result in lanes.collect::<Vec<LaneResult>>().await {
                 acted += result.done;
+                for subject in &result.written {
+                    self.conflicts.succeed(subject);
+                }
                 left_out.extend(result.left_out);
                 stops.extend(result.stop);
             }
@@ -255,8 +259,9 @@ impl Decider {
             let done = actor.act(&action).await;
             self.decisions.acted(act::name(&action), outcome(&done));
             let stop = match (done, subject) {
-                (Ok(Done::Done), _) => {
+                (Ok(Done::Done), subject) => {
                     result.done += 1;
+                    result.written.extend(subject);
                     continue;
                 }
                 (Ok(Done::Withheld), _) => {
@@ -317,9 +322,7 @@ impl Decider {
     /// Skips an object that others change faster than the operator can write it, or on which the API server keeps failing.
     /// Returns whether it is skipped now.
     fn count_failure(&mut self, subject: Subject, why: &str) -> bool {
-        let times = self.conflicts.entry(subject.clone()).or_default();
-        *times += 1;
-        let is_too_often = *times > MAX_CONFLICTS;
+        let is_too_often = self.conflicts.fail(subject.clone());
         if is_too_often {
             tracing::warn!(?subject, "{why}: skipping it for a while");
             self.skip(subject);
