@@ -370,7 +370,7 @@ spec:
                   stopSeconds:
                     description: |-
                       Seconds that a command gets to save its work. It gets SIGTERM this long before the term ends, and has this long after `hatrack release`.
-                      Without it, SIGTERM comes at the end, and SIGKILL 20 s later.
+                      Without it, SIGTERM comes at the end, and SIGKILL 20 s later. For a hat with phones, the default is 20.
                     format: uint32
                     maximum: 3600.0
                     minimum: 1.0

@@ -1,7 +1,7 @@
 //! Builds `status.worn`, and logs its changes.
 
 use hatrack_api::cluster_node::{HatAssignment, HealthState, WornHat, WornState};
-use hatrack_api::health::{DEGRADED_PREFIX, Problem, Reason};
+use hatrack_api::health::{DEGRADED_PREFIX, DEVICES_LOST, Problem, Reason};
 use hatrack_discover::phone::adb_serial;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
@@ -147,7 +147,7 @@ fn with_missing_devices(
     if lost.is_empty() {
         return message;
     }
-    let degraded = format!("{DEGRADED_PREFIX}{} missing or unusable", lost.join(", "));
+    let degraded = format!("{DEGRADED_PREFIX}{}{DEVICES_LOST}", lost.join(", "));
     if message.is_empty() { degraded } else { format!("{degraded}; {message}") }
 }
 

@@ -104,7 +104,17 @@ async fn make(
         request::must_be_stored(cluster, &request).await?;
         let binding = cluster.request(&request).await?;
         let mode = Mode::default();
-        let session = Session { cluster, kubernetes, request: &wishes, mode, binding: &binding, limits, size, printer };
+        let session = Session {
+            cluster,
+            kubernetes,
+            request: &wishes,
+            mode,
+            binding: &binding,
+            stop_seconds: limits.stop_seconds,
+            limits,
+            size,
+            printer,
+        };
         let state = match Box::pin(session.run(Some(&context.upload), Ports::default(), &mut signals)).await? {
             End::Ended(state) => state,
             End::Exit(exit) => return Ok(Err(exit)),

@@ -106,6 +106,7 @@ pub async fn run(options: &Run, printer: &Printer) -> anyhow::Result<Exit> {
         mode,
         binding: &binding,
         limits,
+        stop_seconds: hat.spec.stop_seconds(),
         size,
         printer,
     };

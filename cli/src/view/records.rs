@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use anstyle::Style;
 use hatrack_api::HatBinding;
+use hatrack_api::run::COMMAND_ENDED;
 use hatrack_store::record::{Record, State};
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
@@ -223,6 +224,7 @@ impl Listing<'_> {
         let parts = if is_array {
             let count = first.member.count.filter(|count| *count as usize > row.len());
             let failed = row.iter().find(|record| record.state.is_ended() && record.state != State::Succeeded);
+            let failed = failed.or_else(|| row.iter().find(|record| doubt(record).is_some()));
             [
                 gap(row.iter().copied(), self.now)
                     .or(count.map(|count| format!("{} of its {count} runs so far", row.len()))),
@@ -232,10 +234,18 @@ impl Listing<'_> {
         } else {
             let attempt =
                 (first.attempt > 0).then(|| format!("attempt {} of {}", first.attempt + 1, first.requeue + 1));
-            [attempt, first.cause.clone().filter(|_| first.state != State::Succeeded), waits]
+            let cause = if first.state == State::Succeeded { doubt(first) } else { first.cause.as_deref() };
+            [attempt, cause.map(str::to_owned), waits]
         };
         parts.into_iter().flatten().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("; ")
     }
+}
+
+/// What was wrong with the hat of a run that has succeeded. `adb shell` ends with 0 when its phone is lost.
+fn doubt(record: &Record) -> Option<&str> {
+    let cause = record.cause.as_deref().filter(|_| record.state == State::Succeeded)?;
+
+    cause.strip_prefix(COMMAND_ENDED)?.strip_prefix("; ")
 }
 
 fn request_of<'a>(record: &Record, by_uid: &HashMap<&str, &'a HatBinding>) -> Option<&'a HatBinding> {

@@ -164,6 +164,13 @@ impl HatSpec {
         self.requirements.as_ref().is_some_and(Requirements::has_phones)
     }
 
+    /// `run.stopSeconds`. With phones it has a default, because they are gone as soon as the hat has ended.
+    pub fn stop_seconds(&self) -> Option<u32> {
+        const WITH_PHONES: u32 = 20;
+
+        self.run.as_ref()?.stop_seconds.or(self.gives_phones().then_some(WITH_PHONES))
+    }
+
     /// Whether a request needs co-signers.
     pub fn needs_cosigners(&self) -> bool {
         self.throttles.as_ref().is_some_and(|throttles| throttles.quorum_gated == Some(true))

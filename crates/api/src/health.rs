@@ -8,6 +8,10 @@ pub const CONDITION: &str = "Healthy";
 /// Prefix of the agent's message about devices that are missing or unusable. Released programs know no such [`WornState`].
 pub const DEGRADED_PREFIX: &str = "Degraded: ";
 
+/// What follows the names of the devices in that message.
+#[doc(hidden)]
+pub const DEVICES_LOST: &str = " missing or unusable";
+
 /// Reasons of the condition [`CONDITION`].
 #[derive(strum::Display, strum::IntoStaticStr, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]

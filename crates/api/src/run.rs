@@ -163,7 +163,7 @@ pub struct RunLimits {
     pub keep_days: Option<u32>,
 
     /// Seconds that a command gets to save its work. It gets SIGTERM this long before the term ends, and has this long after `hatrack release`.
-    /// Without it, SIGTERM comes at the end, and SIGKILL 20 s later.
+    /// Without it, SIGTERM comes at the end, and SIGKILL 20 s later. For a hat with phones, the default is 20.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 3600))]
     pub stop_seconds: Option<u32>,

@@ -148,7 +148,7 @@ impl Grant {
         Self {
             readable: if is_open { Some(WorkPath::default()) } else { output },
             disk: size.and_then(Size::disk_bytes),
-            stop_seconds: limits.and_then(|limits| limits.stop_seconds),
+            stop_seconds: hat.and_then(HatSpec::stop_seconds),
             keep_days: limits.map_or(KEEP_DAYS, RunLimits::days_kept),
         }
     }

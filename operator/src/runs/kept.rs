@@ -41,8 +41,9 @@ impl Kept {
             pod["terminationGracePeriodSeconds"] = json!(i64::from(seconds).max(STOP_SECONDS));
         }
 
+        let stop_seconds = limits.stop_seconds.or(self.record.grant.stop_seconds.filter(|_| origin.phones.is_some()));
         let term = pod["activeDeadlineSeconds"].as_u64().unwrap_or(0);
-        self.adapt_command(&mut pod["containers"][0], run, limits, &options(run, limits, origin, term));
+        self.adapt_command(&mut pod["containers"][0], run, limits, &options(run, stop_seconds, origin, term));
         if run.files.is_some() || run.batch.is_some() || limits.volume.is_some() {
             self.add_preparation(pod, run, limits, helper_image);
         }
@@ -147,8 +148,8 @@ fn mount(path: &str, at: &str) -> Value {
 }
 
 /// The time to save lies within the term, because a node has only 30 s to stop a hat. It takes at most half of a short term.
-fn options(run: &Run, limits: &RunLimits, origin: &Origin, term: u64) -> Options {
-    let stop_seconds = limits.stop_seconds.map(u64::from);
+fn options(run: &Run, stop_seconds: Option<u32>, origin: &Origin, term: u64) -> Options {
+    let stop_seconds = stop_seconds.map(u64::from);
     let stop_at =
         stop_seconds.map(|seconds| origin.expires_at.as_second().unsigned_abs().saturating_sub(seconds.min(term / 2)));
 

@@ -403,12 +403,15 @@ mod tests {
 
         let mut hat = read::<Hat>(&objects, "Hat").spec;
         hat.requirements = serde_json::from_value(json!({"devices": [{"name": "phones", "class": "phone"}]})).unwrap();
-        hat.run.as_mut().unwrap().stop_seconds = Some(120);
 
-        let kept = Kept { record: Record::new(&binding, Some(&hat)).unwrap(), from: None, stores: Vec::new() };
-        let job = job(&binding, Some(&hat), &Storage::Node(Box::new(kept)), "helper").unwrap();
-        let pod = &job["spec"]["template"]["spec"];
-        assert_eq!((&pod["terminationGracePeriodSeconds"], &pod["affinity"]), (&json!(STOP_SECONDS), &Value::Null));
-        assert!(pod["containers"][0]["command"].as_array().unwrap().contains(&json!("--stop-seconds=120")));
+        for (own, option) in [(Some(120), "--stop-seconds=120"), (None, "--stop-seconds=20")] {
+            hat.run.as_mut().unwrap().stop_seconds = own;
+            let kept = Kept { record: Record::new(&binding, Some(&hat)).unwrap(), from: None, stores: Vec::new() };
+            let job = job(&binding, Some(&hat), &Storage::Node(Box::new(kept)), "helper").unwrap();
+
+            let pod = &job["spec"]["template"]["spec"];
+            assert_eq!((&pod["terminationGracePeriodSeconds"], &pod["affinity"]), (&json!(STOP_SECONDS), &Value::Null));
+            assert!(pod["containers"][0]["command"].as_array().unwrap().contains(&json!(option)));
+        }
     }
 }

@@ -23,7 +23,7 @@ const STATES: [(&str, State); 12] = [
     (state::POD_DELETED, State::Interrupted),
     (state::RESTARTED, State::Interrupted),
     (state::SIGNALLED_BY_MACHINE, State::Interrupted),
-    (state::TUNNEL_BROKE, State::Interrupted),
+    (state::PHONE_LOST, State::Interrupted),
 ];
 
 /// Notes how a run that has not ended stands.

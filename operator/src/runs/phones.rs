@@ -69,7 +69,7 @@ pub async fn open(
 fn gate(status: &ClusterNodeStatus, binding: &str, key: &str) -> Result<Tunnel, String> {
     let assigned =
         status.hats.iter().flatten().find(|hat| hat.binding == binding && hat.tunnel_key.as_deref() == Some(key));
-    let assigned = assigned.ok_or("has not got the key of the run from the operator yet")?;
+    let assigned = assigned.ok_or("is being given the key of the run")?;
 
     // The variables of the command name all its phones, and cannot change later.
     let is_there = |name: &&String| status.devices.iter().flatten().any(|device| device.name == **name);

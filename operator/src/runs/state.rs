@@ -9,6 +9,7 @@ use hatrack_hats::lifecycle::Cause;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{ContainerState, ContainerStateTerminated, ContainerStatus, Pod};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 
 /// The beginnings of causes.
@@ -23,7 +24,7 @@ pub const EVICTED: &str = "its pod was evicted";
 pub const POD_ENDED: &str = "Kubernetes has ended its pod";
 pub const RESTARTED: &str = "its machine has restarted";
 pub const SIGNALLED_BY_MACHINE: &str = "the command was ended by signal 15, which its machine has sent";
-pub const TUNNEL_BROKE: &str = "the command has failed after the connection to its phones was lost";
+pub const PHONE_LOST: &str = "the command has failed after losing the connection to a phone";
 
 /// How long after a command the container `phones` may take to end.
 const TUNNEL_END: SignedDuration = SignedDuration::from_secs(30);
@@ -133,10 +134,14 @@ pub fn own_end(job: &Job, pod: Option<&Pod>, expires_at: Timestamp, binding: Opt
     is_own.then(|| of_command(pod, end, binding))
 }
 
-/// Whether a command has failed after the tunnel to its phones had broken, as it does at the end of the hat. `None` while that is not known yet.
-pub fn failed_without_phones(pod: &Pod, now: Timestamp) -> Option<bool> {
+/// Whether a command has failed without one of its phones, or after its tunnel had broken, as it does at the end of the hat. `None` while that is
+/// not known yet.
+pub fn failed_without_phones(pod: &Pod, binding: Option<&HatBinding>, now: Timestamp) -> Option<bool> {
     let failure = end_of_command(pod).filter(|end| end.exit_code != 0);
     let Some((failure, tunnel)) = failure.zip(state(pod, container::PHONES)) else { return Some(false) };
+    if trouble(binding).is_some_and(|trouble| trouble.message.contains(health::DEVICES_LOST)) {
+        return Some(true);
+    }
     if let Some(end) = &tunnel.terminated {
         return Some(end.exit_code == i32::from(run_phones::INTERRUPTED));
     }
@@ -242,11 +247,14 @@ fn of_command(pod: &Pod, end: &ContainerStateTerminated, binding: Option<&HatBin
         _ => COMMAND_ENDED.to_owned(),
     };
     // A machine that is cut off stops the command by itself, and one whose device is gone makes it fail.
-    let mut conditions =
-        binding.and_then(|binding| binding.status.as_ref()).into_iter().flat_map(|status| &status.conditions);
-    let trouble =
-        conditions.find(|found| found.type_ == health::CONDITION && found.reason != Reason::Starting.as_str());
-    trouble.map_or_else(|| cause.clone(), |trouble| format!("{cause}; {}", trouble.message))
+    trouble(binding).map_or_else(|| cause.clone(), |trouble| format!("{cause}; {}", trouble.message))
+}
+
+/// What is wrong with a hat on its node.
+fn trouble(binding: Option<&HatBinding>) -> Option<&Condition> {
+    let mut conditions = binding?.status.as_ref()?.conditions.iter();
+
+    conditions.find(|found| found.type_ == health::CONDITION && found.reason != Reason::Starting.as_str())
 }
 
 /// `None` if the command has ended by itself.
@@ -340,7 +348,7 @@ mod tests {
             let status = json!({"containerStatuses": [{"name": "command", "state": end}], "initContainerStatuses": [{"name": "phones", "state": tunnel}]});
             let pod = serde_json::from_value(json!({"metadata": {}, "status": status})).unwrap();
 
-            failed_without_phones(&pod, Timestamp::from_second(seconds).unwrap())
+            failed_without_phones(&pod, None, Timestamp::from_second(seconds).unwrap())
         };
         let ended = |code: u8| json!({"terminated": {"exitCode": code}});
         let running = json!({"running": {}});

@@ -91,9 +91,11 @@ impl Run<'_> {
             };
 
             let ended = self.pod.as_ref().filter(|_| cause.starts_with(run::COMMAND_ENDED));
-            let cause = match ended.map_or(Some(false), |pod| state::failed_without_phones(pod, self.now)) {
+            let cause = match ended
+                .map_or(Some(false), |pod| state::failed_without_phones(pod, self.binding.as_ref(), self.now))
+            {
                 None => return Ok(WHILE_STARTING),
-                Some(true) => lost.clone().unwrap_or_else(|| state::TUNNEL_BROKE.to_owned()),
+                Some(true) => lost.clone().unwrap_or_else(|| cause.replacen(run::COMMAND_ENDED, state::PHONE_LOST, 1)),
                 Some(false) => cause,
             };
 

@@ -47,6 +47,8 @@ async fn the_work_goes_on_without_one_phone_if_the_hat_says_so() {
 
     lab.phones[0].unplug().await;
     tunnel.running.program.says(&format!("({first}) missing or unusable")).await;
+    let why = format!("why ada -n {}", lab.cluster.namespace);
+    lab.wearer("bob").await.until_told(&why, &["goes on"]).await;
     lab.does(tunnel.port, &format!("adb -s {first} wait-for-disconnect; adb -s {second} shell true")).await;
 
     lab.phones[0].plug_in();

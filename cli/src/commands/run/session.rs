@@ -44,6 +44,8 @@ pub struct Session<'a> {
     pub mode: Mode<'a>,
     pub binding: &'a HatBinding,
     pub limits: &'a RunLimits,
+    /// The time to save that the hat grants.
+    pub stop_seconds: Option<u32>,
     pub size: &'a Size,
     pub printer: &'a Printer,
 }
@@ -350,7 +352,7 @@ impl Session<'_> {
         kept: Option<&Kept>,
         output: impl Future<Output = anyhow::Result<State>>,
     ) -> anyhow::Result<Outcome> {
-        let grace = match kept.zip(self.limits.stop_seconds) {
+        let grace = match kept.zip(self.stop_seconds) {
             Some((kept, seconds)) if kept.stop().await.is_ok_and(|was_running| was_running) => seconds,
             _ => release::take_off(self.cluster, self.binding, self.printer).await.map(|()| 0)?,
         };

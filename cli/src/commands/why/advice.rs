@@ -47,12 +47,23 @@ impl Advisor<'_> {
                     self.binding.spec.hat
                 )
             }
+            Reason::Degraded if self.continues_with_rest() => {
+                format!(
+                    "run `hatrack nodes {node} -o wide{option}` to see what is wrong; the hat goes on with its other devices"
+                )
+            }
             Reason::Degraded => format!(
                 "run `hatrack nodes {node} -o wide{option}` to see what is wrong; the operator moves a hat whose device stays unusable"
             ),
             Reason::NodeSilent => format!("bring {node} and its agent back, or wait until the operator moves the hat"),
             _ => "only waiting helps".to_owned(),
         }
+    }
+
+    fn continues_with_rest(&self) -> bool {
+        let rule = self.world.hat(&self.binding.spec.hat).and_then(|hat| hat.spec.device_loss);
+
+        rule.is_some_and(|rule| rule.continue_with_rest)
     }
 
     /// The remedy for a rule that holds the request.

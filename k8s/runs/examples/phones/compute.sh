@@ -8,17 +8,20 @@ program=$1
 # shellcheck disable=SC2086 # the list is words
 set -- ${HATRACK_ANDROID_SERIALS:?run this with hatrack submit, run or wear}
 parts=$#
-mkdir -p results
 
+# Results that were fetched earlier have come along with the folder.
+rm -rf results
+mkdir results
+
+# `adb shell` ends with 0 when its phone is lost, so only the program's own success gives the output its name.
 compute() { # INDEX PHONE
     adb -s "$2" push "$program" /data/local/tmp/program >/dev/null &&
-        adb -s "$2" shell "cd /data/local/tmp && chmod +x program && ./program $1 $parts >output" &&
+        adb -s "$2" shell "cd /data/local/tmp && rm -f output && chmod +x program && ./program $1 $parts >partial && mv partial output" &&
         adb -s "$2" pull /data/local/tmp/output "results/$1.txt" >/dev/null
 }
 
 index=0
 for phone; do
-    rm -f "results/$index.txt"
     compute $index "$phone" </dev/null &
     index=$((index + 1))
 done

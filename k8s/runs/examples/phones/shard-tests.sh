@@ -8,7 +8,10 @@ app=$1 tests=$2 runner=$3
 # shellcheck disable=SC2086 # the list is words
 set -- ${HATRACK_ANDROID_SERIALS:?run this with hatrack submit, run or wear}
 shards=$#
-mkdir -p results
+
+# Results that were fetched earlier have come along with the folder.
+rm -rf results
+mkdir results
 
 shard() { # INDEX PHONE
     adb -s "$2" install -r -t "$app" && adb -s "$2" install -r -t "$tests" &&

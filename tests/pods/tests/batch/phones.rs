@@ -78,6 +78,37 @@ async fn is_queued_again_after_its_tunnel_has_broken(lab: &Lab, sshd: &mut Sshd)
     lab.ends("cut", "Succeeded", &[]).await;
 }
 
+async fn names_the_phone_that_it_has_lost(lab: &Lab, phones: &mut [Android]) {
+    let runs = [("unlucky", 1, "Interrupted"), ("careless", 0, "Succeeded")];
+    for (name, code, _) in runs {
+        let command = format!("sh -c 'echo up; until [ -e /dev/shm/done ]; do sleep 0.2; done; exit {code}'");
+        lab.up(name, &format!("phone-tester --devices phones=1 -- {command}")).await;
+    }
+
+    for phone in &mut *phones {
+        phone.unplug().await;
+    }
+    lab.until("admin", "hatrack bindings -o json", |text| {
+        text.matches(r#""reason": "Degraded""#).count() == runs.len()
+    })
+    .await;
+    for (name, _, state) in runs {
+        lab.finish(name);
+        lab.ends(name, state, &["missing or unusable"]).await;
+    }
+
+    phones.iter_mut().for_each(Android::plug_in);
+}
+
+async fn saves_from_its_phone_when_it_is_released(lab: &Lab) {
+    let command = "sh -c 'trap \"adb shell echo in-time >saved; exit\" TERM; echo up; while :; do sleep 0.2; done'";
+    lab.up("saver", &format!("phone-tester --devices phones=1 -- {command}")).await;
+
+    lab.expect("ada", "hatrack release saver", 0, &[]);
+    lab.ends("saver", "Cancelled", &[]).await;
+    assert_eq!(lab.fetched("saver", "saved"), "in-time");
+}
+
 /// The limit is that of the start, and the only node that takes pods is cordoned.
 async fn waits_for_room_beyond_its_limit(lab: &Lab) {
     lab.admin(r#"kubectl patch hat phone-tester --type merge -p '{"spec": {"run": {"startSeconds": 20}}}'; kubectl cordon node-1"#);
@@ -124,6 +155,7 @@ pub async fn runs_reach_their_own_phones_on_a_machine_outside_kubernetes(lab: &m
     lab.ends("holder", "Succeeded", &[]).await;
     assert_eq!(lab.fetched("holder", "own"), taken);
 
+    lab.admin("mkdir results; echo earlier >results/3.txt");
     for (name, command, state) in [
         ("shards", "./shard-tests.sh app.apk tests.apk com.example.test/Runner", "Succeeded"),
         ("failing", "./shard-tests.sh app.apk failing.apk com.example.test/Runner", "Failed"),
@@ -140,8 +172,11 @@ pub async fn runs_reach_their_own_phones_on_a_machine_outside_kubernetes(lab: &m
     assert!(lab.fetched("shards", "results/shard-2.txt").contains("-e numShards 3 -e shardIndex 2"));
     let primes = (0..3).map(|index| lab.fetched("primes", &format!("results/{index}.txt")).lines().count());
     assert_eq!(primes.sum::<usize>(), 303);
+    assert_ne!(lab.types("ada", "hatrack fetch primes results/3.txt --to ../fetched").0, 0);
 
     is_queued_again_after_its_tunnel_has_broken(lab, &mut orchestrator.sshd).await;
+    names_the_phone_that_it_has_lost(lab, &mut orchestrator.phones).await;
+    saves_from_its_phone_when_it_is_released(lab).await;
     waits_for_room_beyond_its_limit(lab).await;
 
     lab.until("admin", &format!("kubectl get clusternode {NODE} -o 'jsonpath={{.status.hats}}'"), |hats| {
