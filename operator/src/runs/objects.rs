@@ -400,6 +400,7 @@ mod tests {
         let objects = released::with("runs/objects.json").into_iter().next().unwrap().objects("runs/objects.json");
         let mut binding: HatBinding = read(&objects, "HatBinding");
         binding.spec.run.as_mut().unwrap().keep = true;
+        binding.status.as_mut().unwrap().node_name = Some("phones-1".to_owned());
 
         let mut hat = read::<Hat>(&objects, "Hat").spec;
         hat.requirements = serde_json::from_value(json!({"devices": [{"name": "phones", "class": "phone"}]})).unwrap();
