@@ -22,8 +22,16 @@ pub struct Kept {
 }
 
 impl Kept {
-    /// Changes the template of a pod that has only its command.
-    pub fn adapt(&self, template: &mut Value, run: &Run, limits: &RunLimits, origin: &Origin, helper_image: &str) {
+    /// Changes the template of a pod that has only its command. `stop_seconds` is the time in which that can save its work.
+    pub fn adapt(
+        &self,
+        template: &mut Value,
+        run: &Run,
+        limits: &RunLimits,
+        stop_seconds: Option<u32>,
+        origin: &Origin,
+        helper_image: &str,
+    ) {
         let owner = self.record.owner();
         template["metadata"]["labels"][OWNER_LABEL] = json!(owner);
         template["metadata"]["labels"][RECORD_LABEL] = json!(self.record.id);
@@ -37,11 +45,10 @@ impl Kept {
         push(&mut pod["volumes"], json!({"name": "home", "emptyDir": {}}));
 
         // The plugin ends a hat with a node after 20 s, whatever the pod has. So only a drain gets the longer time.
-        if let Some(seconds) = limits.stop_seconds.filter(|_| origin.node.is_some()) {
+        if let Some(seconds) = stop_seconds.filter(|_| origin.node.is_some()) {
             pod["terminationGracePeriodSeconds"] = json!(i64::from(seconds).max(STOP_SECONDS));
         }
 
-        let stop_seconds = limits.stop_seconds.or(self.record.grant.stop_seconds.filter(|_| origin.phones.is_some()));
         let term = pod["activeDeadlineSeconds"].as_u64().unwrap_or(0);
         self.adapt_command(&mut pod["containers"][0], run, limits, &options(run, stop_seconds, origin, term));
         if run.files.is_some() || run.batch.is_some() || limits.volume.is_some() {

@@ -47,6 +47,9 @@ pub struct Origin {
     /// The node whose phones it reaches through a tunnel.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phones: Option<String>,
+    /// Whether it has phones, and its hat does not let it go on without one of them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub needs_all_phones: bool,
     /// A renewal of the term does not move it.
     pub expires_at: Timestamp,
     pub start_seconds: i64,
@@ -106,6 +109,7 @@ pub fn job(
         transitions: status.transitions,
         node: status.node_name.clone().filter(|_| !hat.gives_phones()),
         phones: status.node_name.clone().filter(|_| hat.gives_phones()),
+        needs_all_phones: hat.gives_phones() && !hat.device_loss.is_some_and(|loss| loss.continue_with_rest),
         expires_at: expires_at.0,
         start_seconds: limits.start_limit(),
         attaches: run.terminal || (run.files.is_some() && run.batch.is_none()),
@@ -134,7 +138,7 @@ pub fn job(
     add_secrets(&mut template["spec"], run, limits, &origin.wearer);
     add_volumes(&mut template["spec"], limits, &origin.wearer);
     if let Some(kept) = kept {
-        kept.adapt(&mut template, run, limits, &origin, helper_image);
+        kept.adapt(&mut template, run, limits, hat.stop_seconds(), &origin, helper_image);
         annotations[annotation::KEPT] = json!(kept.record.id);
     } else {
         add_own_work(&mut template["spec"], run, helper_image);

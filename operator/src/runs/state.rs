@@ -24,7 +24,7 @@ pub const EVICTED: &str = "its pod was evicted";
 pub const POD_ENDED: &str = "Kubernetes has ended its pod";
 pub const RESTARTED: &str = "its machine has restarted";
 pub const SIGNALLED_BY_MACHINE: &str = "the command was ended by signal 15, which its machine has sent";
-pub const PHONE_LOST: &str = "the command has failed after losing the connection to a phone";
+pub const PHONE_LOST: &str = "the command has lost the connection to a phone";
 
 /// How long after a command the container `phones` may take to end.
 const TUNNEL_END: SignedDuration = SignedDuration::from_secs(30);
@@ -134,11 +134,13 @@ pub fn own_end(job: &Job, pod: Option<&Pod>, expires_at: Timestamp, binding: Opt
     is_own.then(|| of_command(pod, end, binding))
 }
 
-/// Whether a command has failed without one of its phones, or after its tunnel had broken, as it does at the end of the hat. `None` while that is
+/// Whether a command has ended without one of its phones, or after its tunnel had broken, as it does at the end of the hat. `None` while that is
 /// not known yet.
-pub fn failed_without_phones(pod: &Pod, binding: Option<&HatBinding>, now: Timestamp) -> Option<bool> {
-    let failure = end_of_command(pod).filter(|end| end.exit_code != 0);
-    let Some((failure, tunnel)) = failure.zip(state(pod, container::PHONES)) else { return Some(false) };
+///
+/// `adb shell` ends with 0 when its phone is lost, so a success counts too if the run `needs_all` its phones.
+pub fn ended_without_phones(pod: &Pod, needs_all: bool, binding: Option<&HatBinding>, now: Timestamp) -> Option<bool> {
+    let doubted = end_of_command(pod).filter(|end| needs_all || end.exit_code != 0);
+    let Some((doubted, tunnel)) = doubted.zip(state(pod, container::PHONES)) else { return Some(false) };
     if trouble(binding).is_some_and(|trouble| trouble.message.contains(health::DEVICES_LOST)) {
         return Some(true);
     }
@@ -147,7 +149,7 @@ pub fn failed_without_phones(pod: &Pod, binding: Option<&HatBinding>, now: Times
     }
 
     // The kubelet ends that container after all others.
-    let is_recent = failure.finished_at.as_ref().is_some_and(|time| now.duration_since(time.0) < TUNNEL_END);
+    let is_recent = doubted.finished_at.as_ref().is_some_and(|time| now.duration_since(time.0) < TUNNEL_END);
     (!is_recent || serves_results(pod)).then_some(false)
 }
 
@@ -342,20 +344,21 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_is_the_commands_own_unless_its_tunnel_has_broken() {
-        let of = |code: i32, tunnel: &serde_json::Value, seconds: i64| {
+    fn an_end_is_the_commands_own_unless_its_tunnel_has_broken() {
+        let of = |code: i32, needs_all: bool, tunnel: &serde_json::Value, seconds: i64| {
             let end = json!({"terminated": {"exitCode": code, "finishedAt": Timestamp::UNIX_EPOCH}});
             let status = json!({"containerStatuses": [{"name": "command", "state": end}], "initContainerStatuses": [{"name": "phones", "state": tunnel}]});
             let pod = serde_json::from_value(json!({"metadata": {}, "status": status})).unwrap();
 
-            failed_without_phones(&pod, None, Timestamp::from_second(seconds).unwrap())
+            ended_without_phones(&pod, needs_all, None, Timestamp::from_second(seconds).unwrap())
         };
         let ended = |code: u8| json!({"terminated": {"exitCode": code}});
         let running = json!({"running": {}});
 
-        assert_eq!(of(1, &ended(run_phones::INTERRUPTED), 1), Some(true));
-        assert_eq!(of(0, &ended(run_phones::INTERRUPTED), 1), Some(false));
-        assert_eq!(of(1, &ended(0), 1), Some(false));
-        assert_eq!([1, 30].map(|seconds| of(1, &running, seconds)), [None, Some(false)]);
+        assert_eq!(of(1, false, &ended(run_phones::INTERRUPTED), 1), Some(true));
+        assert_eq!(of(0, true, &ended(run_phones::INTERRUPTED), 1), Some(true));
+        assert_eq!(of(0, false, &ended(run_phones::INTERRUPTED), 1), Some(false));
+        assert_eq!([0, 1].map(|code| of(code, true, &ended(0), 1)), [Some(false); 2]);
+        assert_eq!([1, 30].map(|seconds| of(1, false, &running, seconds)), [None, Some(false)]);
     }
 }

@@ -79,8 +79,12 @@ async fn is_queued_again_after_its_tunnel_has_broken(lab: &Lab, sshd: &mut Sshd)
 }
 
 async fn names_the_phone_that_it_has_lost(lab: &Lab, phones: &mut [Android]) {
-    let runs = [("unlucky", 1, "Interrupted"), ("careless", 0, "Succeeded")];
-    for (name, code, _) in runs {
+    let runs =
+        [("strict", false, 0, "Interrupted"), ("unlucky", true, 1, "Interrupted"), ("careless", true, 0, "Succeeded")];
+    for (name, goes_on, code, _) in runs {
+        let change = json!({"spec": {"deviceLoss": {"continueWithRest": goes_on}}});
+        lab.admin(&format!("kubectl patch hat phone-tester --type merge -p '{change}'"));
+
         let command = format!("sh -c 'echo up; until [ -e /dev/shm/done ]; do sleep 0.2; done; exit {code}'");
         lab.up(name, &format!("phone-tester --devices phones=1 -- {command}")).await;
     }
@@ -92,7 +96,7 @@ async fn names_the_phone_that_it_has_lost(lab: &Lab, phones: &mut [Android]) {
         text.matches(r#""reason": "Degraded""#).count() == runs.len()
     })
     .await;
-    for (name, _, state) in runs {
+    for (name, _, _, state) in runs {
         lab.finish(name);
         lab.ends(name, state, &["missing or unusable"]).await;
     }
