@@ -28,6 +28,7 @@ use crate::observe::{Activity, Observation, Observer, Outputs};
 use crate::ownership::Ownership;
 use crate::publish::{PublishStatus, Publisher};
 use crate::serve::View;
+use crate::shares;
 use crate::state::writer::{self, SaveStatus};
 use crate::state::{State, StateFile};
 use crate::supervisor;
@@ -119,6 +120,7 @@ struct Wiring {
     certificate: watch::Sender<CertificateStatus>,
     claims: watch::Sender<Option<Claims>>,
     cleanup: watch::Sender<States>,
+    overused: watch::Sender<shares::Overused>,
 }
 
 impl Wiring {
@@ -142,6 +144,7 @@ impl Wiring {
             certificate: watch::Sender::default(),
             claims: watch::Sender::default(),
             cleanup: watch::Sender::default(),
+            overused: watch::Sender::default(),
         }
     }
 
@@ -161,6 +164,7 @@ impl Wiring {
         }
         tasks.spawn(self.publisher().run());
         tasks.spawn(self.wearer().run());
+        tasks.spawn(self.monitor().run());
         tasks.spawn(endpoints::serve(listener, Arc::clone(view)));
         tasks.spawn(supervisor::report(Arc::clone(view), self.observations.subscribe()));
         let retry = self.config.backoff.max.get();
@@ -218,8 +222,20 @@ impl Wiring {
             observations: self.observations.subscribe(),
             lease: self.lease.subscribe(),
             cleanup: self.cleanup.subscribe(),
+            overused: self.overused.subscribe(),
         };
         Wearer::new(&self.config, inputs, Arc::clone(&self.clock), self.wear.clone(), self.claims.clone())
+    }
+
+    fn monitor(&self) -> shares::Monitor {
+        shares::Monitor {
+            root: self.config.root.clone(),
+            period: self.config.nvml.interval.get(),
+            node: self.node.subscribe(),
+            observations: self.observations.subscribe(),
+            nvml: self.metrics.cards.nvml.subscribe(),
+            overused: self.overused.clone(),
+        }
     }
 
     fn publisher(&self) -> Publisher {

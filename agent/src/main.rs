@@ -19,7 +19,8 @@
 //! | [`publish`] | newest `Observation`, ClusterNode and `WearStatus` | writes to the ClusterNode; `PublishStatus` |
 //! | [`lease`] | newest `Observation`, ClusterNode and `WearStatus` | writes to the Lease; `LeaseStatus` |
 //! | [`state`] | newest `Observation` | the state file; `SaveStatus` |
-//! | [`wear`] | newest `Observation`, ClusterNode and `LeaseStatus`; signals of systemd | files and targets of hats; `WearStatus` |
+//! | [`shares`] | newest `Observation` and ClusterNode; the used memory of cards | `Overused` |
+//! | [`wear`] | newest `Observation`, ClusterNode, `LeaseStatus` and `Overused`; signals of systemd | files and targets of hats; `WearStatus` |
 //! | [`serve`] | all outputs | HTTP |
 //! | [`supervisor`] | all outputs | sd_notify |
 //!
@@ -49,6 +50,7 @@ mod publish;
 #[cfg(test)]
 mod reference;
 mod serve;
+mod shares;
 mod state;
 mod supervisor;
 mod tunnel;

@@ -20,6 +20,7 @@ use crate::node_store::NodeStore;
 use crate::observe::{Activity, Observation};
 use crate::ownership::Ownership;
 use crate::publish::PublishStatus;
+use crate::shares;
 use crate::state::writer::SaveStatus;
 use crate::wear::WearStatus;
 
@@ -103,7 +104,7 @@ impl Endpoints for View {
             metrics.cards.measure(root, devices.unwrap_or_default())
         });
         let (_, cards) = tokio::join!(host, cards);
-        self.metrics.cards.show(&cards.unwrap_or_default());
+        self.metrics.cards.show(&cards.unwrap_or_default(), &shares::sums(&self.node.get()));
         if let Some(observation) = &*self.observations.borrow() {
             self.metrics.batteries.show(&observation.inventory().devices);
         }

@@ -154,7 +154,7 @@ impl Registration {
         ClusterNodeStatus {
             identity: Some(inventory.identity),
             system: Some(inventory.system),
-            devices: Some(inventory.devices),
+            devices: Some(inventory.devices.into_iter().map(Device::offering_shares).collect()),
             storage: Some(inventory.storage),
             interfaces: Some(inventory.interfaces),
             tunnel: before.and_then(|status| status.tunnel.clone()),

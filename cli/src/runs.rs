@@ -84,7 +84,7 @@ pub async fn existing(cluster: &Cluster, namespace: Option<&str>, name: &str) ->
     Ok(found)
 }
 
-/// Whether a word stands for the whole array of a run.
+/// Whether a word stands for the whole array of a run, or for its whole multi-node job.
 pub fn is_array_of(record: &Record, name: &str) -> bool {
     record.member.index.is_some() && (record.member.name == name || record.member.id == name)
 }
@@ -99,14 +99,14 @@ pub async fn last_named(
     Ok(newest(records(kubernetes, Some(wearer)).await?.unwrap_or_default(), namespace, name))
 }
 
-/// The only one of the runs with a name.
-pub fn only(mut found: Vec<Record>, name: &str) -> Result<Option<Record>, CommandError> {
+/// The only one of the runs with a name, or the first rank of a multi-node job.
+pub fn only(found: Vec<Record>, name: &str) -> Result<Option<Record>, CommandError> {
     match &found[..] {
-        [first, _, ..] => {
+        [first, _, ..] if first.rank.is_none() => {
             let hint = format!("name one of its runs, such as {}; `hatrack runs {name}` lists them", first.name);
             Err(CommandError::refused(format!("{name} is an array"), hint))
         }
-        _ => Ok(found.pop()),
+        _ => Ok(found.into_iter().next()),
     }
 }
 

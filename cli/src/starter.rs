@@ -79,7 +79,8 @@ fn builder() -> Hat {
 }
 
 fn of_devices(name: &str, description: &str, class: DeviceClass, count: i64) -> Hat {
-    let request = DeviceRequest { name: class.as_str().to_owned(), class, count: Some(count), selectors: vec![] };
+    let request =
+        DeviceRequest { name: class.as_str().to_owned(), class, count: Some(count), selectors: vec![], share: None };
     hat(name, description, Requirements { node: vec![], devices: vec![request] })
 }
 

@@ -387,6 +387,28 @@ spec:
                       description: True if the binding has `spec.run`. Only then a container gets its devices.
                       nullable: true
                       type: boolean
+                    share:
+                      description: >-
+                        The part of each of these devices that the wearer has. Absent if it has them
+                        alone.
+                      nullable: true
+                      properties:
+                        bytes:
+                          description: Memory of each card, in bytes.
+                          format: int64
+                          minimum: 1.0
+                          type: integer
+                        thousandths:
+                          description: >-
+                            The same as thousandths of a card, added up over all of them. Turns and usage
+                            count these.
+                          format: int64
+                          minimum: 1.0
+                          type: integer
+                      required:
+                      - bytes
+                      - thousandths
+                      type: object
                     stoppingSince:
                       description: >-
                         Time at which the node was told to stop the hat. Only written with fair

@@ -187,7 +187,7 @@ spec:
                           description: A run of a submission, or all of them.
                           properties:
                             count:
-                              description: Number of runs in the array.
+                              description: Number of runs in the array, or of ranks.
                               format: uint32
                               maximum: 1000.0
                               minimum: 1.0
@@ -200,8 +200,8 @@ spec:
                               type: string
                             index:
                               description: >-
-                                The value of `HATRACK_ARRAY_INDEX`. Absent if the submission is no array, or if
-                                all of its runs are meant.
+                                The value of `HATRACK_ARRAY_INDEX`, or the rank. Absent if the submission is no
+                                array, or if all of its runs are meant.
                               format: uint32
                               maximum: 999999.0
                               minimum: 0.0
@@ -253,7 +253,7 @@ spec:
                         description: The submission, and the place of this run in it.
                         properties:
                           count:
-                            description: Number of runs in the array.
+                            description: Number of runs in the array, or of ranks.
                             format: uint32
                             maximum: 1000.0
                             minimum: 1.0
@@ -266,8 +266,8 @@ spec:
                             type: string
                           index:
                             description: >-
-                              The value of `HATRACK_ARRAY_INDEX`. Absent if the submission is no array, or if
-                              all of its runs are meant.
+                              The value of `HATRACK_ARRAY_INDEX`, or the rank. Absent if the submission is no
+                              array, or if all of its runs are meant.
                             format: uint32
                             maximum: 999999.0
                             minimum: 0.0
@@ -283,6 +283,11 @@ spec:
                         - id
                         - name
                         type: object
+                      multiNode:
+                        description: |-
+                          Whether the runs of the submission are the ranks of one job. They then start together, each on another node, reach each other, and have
+                          one outcome. The hat's `run.maxNodes` limits their number.
+                        type: boolean
                       requeue:
                         description: >-
                           How often the run is queued again, with its working folder, when its term ends
@@ -297,6 +302,8 @@ spec:
                     x-kubernetes-validations:
                     - message: attempt is at most requeue
                       rule: "!has(self.attempt) || (has(self.requeue) && self.attempt <= self.requeue)"
+                    - message: a rank of a multi-node job has a member.index below its member.count
+                      rule: "!has(self.multiNode) || !self.multiNode || (has(self.member.index) && has(self.member.count) && self.member.index < self.member.count)"
                   build:
                     description: >-
                       The image to build from the files, in place of a command. The hat must have
@@ -826,6 +833,28 @@ spec:
                 required:
                 - memoryBytes
                 - millicores
+                type: object
+              share:
+                description: >-
+                  The part of each of these devices that the wearer has. Absent if it has them
+                  alone.
+                nullable: true
+                properties:
+                  bytes:
+                    description: Memory of each card, in bytes.
+                    format: int64
+                    minimum: 1.0
+                    type: integer
+                  thousandths:
+                    description: >-
+                      The same as thousandths of a card, added up over all of them. Turns and usage
+                      count these.
+                    format: int64
+                    minimum: 1.0
+                    type: integer
+                required:
+                - bytes
+                - thousandths
                 type: object
               stickyAttributionEndsAt:
                 description: End of the time in which effects of the hat are still attributed to this wearer.

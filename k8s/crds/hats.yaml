@@ -161,7 +161,7 @@ spec:
                 nullable: true
                 properties:
                   devices:
-                    description: Devices that the wearer gets for exclusive use.
+                    description: Devices that the wearer gets, for exclusive use unless an entry has `share`.
                     items:
                       description: A request for devices of one class.
                       properties:
@@ -195,6 +195,13 @@ spec:
                             type: string
                           maxItems: 8
                           type: array
+                        share:
+                          description: >-
+                            Memory that the wearer gets of each card, such as `8Gi`. Other shares then use
+                            the rest. Nothing keeps a program within its share.
+                          nullable: true
+                          pattern: ^[1-9][0-9]{0,5}[MGT]i?$
+                          type: string
                       required:
                       - class
                       - name
@@ -218,6 +225,8 @@ spec:
                 x-kubernetes-validations:
                 - message: a wearer can have at most 64 devices
                   rule: "!has(self.devices) || self.devices.map(d, has(d.count) ? d.count : 1).sum() <= 64"
+                - message: a share is of GPUs or accelerators, and its entry is the only one in devices
+                  rule: "!has(self.devices) || self.devices.all(d, !has(d.share) || (d.class != 'phone' && self.devices.size() == 1))"
               run:
                 description: >-
                   What a wearer may run with `hatrack run` or `hatrack build`. If absent,
@@ -309,6 +318,15 @@ spec:
                     nullable: true
                     pattern: ^[1-9][0-9]{0,5}[MGT]i?$
                     type: string
+                  maxNodes:
+                    description: >-
+                      Maximum number of machines of one job (`hatrack submit --nodes`). The devices
+                      of the hat and the size are for each of them. Defaults to 1.
+                    format: uint32
+                    maximum: 64.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
                   secrets:
                     description: >-
                       Secrets in `society-runs` whose keys become variables of each run. Every wearer
@@ -551,6 +569,8 @@ spec:
               rule: "!has(self.run) || !has(self.run.build) || !self.run.build || !has(self.requirements)"
             - message: "a hat with co-signers has no run.exec or run.cache: they would run what nobody has signed"
               rule: "!has(self.run) || !has(self.throttles) || !has(self.throttles.quorumGated) || !self.throttles.quorumGated || !((has(self.run.exec) && self.run.exec) || has(self.run.cache))"
+            - message: "run.maxNodes needs requirements, which may be empty, and no phones: hatrack has to choose the machines of a job"
+              rule: "!has(self.run) || !has(self.run.maxNodes) || self.run.maxNodes == 1 || (has(self.requirements) && (!has(self.requirements.devices) || self.requirements.devices.all(d, d.class != 'phone')))"
             - message: "a hat with a port needs requirements: its service runs on a node"
               rule: "!has(self.port) || has(self.requirements)"
             - message: "a hat with a port needs maxWearers: 1, because its wearers would share one service"

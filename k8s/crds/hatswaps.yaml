@@ -152,6 +152,26 @@ spec:
                     - memoryBytes
                     - millicores
                     type: object
+                  share:
+                    description: Share of these devices after the transition.
+                    nullable: true
+                    properties:
+                      bytes:
+                        description: Memory of each card, in bytes.
+                        format: int64
+                        minimum: 1.0
+                        type: integer
+                      thousandths:
+                        description: >-
+                          The same as thousandths of a card, added up over all of them. Turns and usage
+                          count these.
+                        format: int64
+                        minimum: 1.0
+                        type: integer
+                    required:
+                    - bytes
+                    - thousandths
+                    type: object
                   stickyAttributionEndsAt:
                     description: End of the time in which effects of the hat are still attributed to this wearer.
                     format: date-time

@@ -50,7 +50,7 @@ rules:
   - apiGroups: [batch]
     resources: [jobs]
     verbs: [get, list, watch, create, patch, delete]
-  # It patches only the deadline, and the addresses of the stores.
+  # It patches only the deadline, and the addresses of the stores and of the other ranks of a job.
   - apiGroups: [""]
     resources: [pods]
     verbs: [get, list, watch, patch]
@@ -67,7 +67,7 @@ rules:
   - apiGroups: [rbac.authorization.k8s.io]
     resources: [roles, rolebindings]
     verbs: [get, create, patch, delete]
-  # Lets a run reach the machine with its phones.
+  # Lets a run reach the machine with its phones, or the other ranks of its job.
   - apiGroups: [networking.k8s.io]
     resources: [networkpolicies]
     verbs: [get, create]

@@ -8,8 +8,9 @@
 //! | [`objects`] | the Job, the claim and the wearer's role |
 //! | [`kept`](mod@kept), [`access`] | the pod of a run whose files stay on its node, and the wearer's key for them |
 //! | [`phones`], [`phones_pod`] | the tunnel from the pod to the phones of its hat |
+//! | [`ranks`] | the network and the common start of a multi-node job |
 //! | [`records`], [`outcome`] | how a run stands, for as long as its files stay |
-//! | [`queue`] | the runs without a Job: `--after`, `--requeue`, and those that never start |
+//! | [`queue`] | the runs without a Job: `--after`, `--requeue`, and those that never start; the common end of a multi-node job |
 //! | [`runner`], [`peaks`] | the pod of a build, and the memory that it has needed |
 //! | [`state`] | why a run waits, and why it has ended |
 //! | [`requests`] | reads and writes the API server |
@@ -28,6 +29,7 @@ mod peaks;
 mod phones;
 mod phones_pod;
 mod queue;
+mod ranks;
 mod records;
 mod requests;
 mod runner;
@@ -86,14 +88,19 @@ async fn reconcile(options: &Runs, kind: Kind) {
     let changed = Arc::new(Notify::new());
     let (records, writer) = reflector::store();
     let helper_image = options.helper_image.clone();
-    let beginner =
-        Beginner { requests: (*requests).clone(), helper_image, records: records.clone(), served: Mutex::default() };
-
     let bindings = Controller::new(Api::<Decoded<HatBinding>>::all(client.clone()), all.clone());
+    let beginner = Beginner {
+        requests: (*requests).clone(),
+        helper_image,
+        records: records.clone(),
+        bindings: bindings.store(),
+        served: Mutex::default(),
+    };
+
     let queue =
         Queue { requests: (*requests).clone(), records, bindings: bindings.store(), changed: Arc::clone(&changed) };
     let bindings = bindings.with_config(limits.clone()).run(
-        async |binding, beginner: Arc<Beginner>| beginner.reconcile(&binding).await.map(|()| Action::await_change()),
+        async |binding, beginner: Arc<Beginner>| beginner.reconcile(&binding).await,
         move |binding, error, _| retry(&*binding, error, kind),
         Arc::new(beginner),
     );

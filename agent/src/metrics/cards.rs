@@ -1,5 +1,6 @@
 //! Gauges of GPUs and accelerators, by the name of the device in the ClusterNode.
 
+use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
@@ -11,6 +12,7 @@ use prometheus_client::registry::{Registry, Unit};
 use tokio::sync::watch;
 
 use super::measured::{Measured, show};
+use crate::shares::excess;
 
 /// Gauges of GPUs and accelerators.
 #[derive(Debug, Default)]
@@ -21,6 +23,8 @@ pub struct Cards {
     busy: Measured,
     memory: Measured,
     memory_used: Measured,
+    shares: Measured,
+    beyond_shares: Measured,
     power: Measured,
     temperature: Measured,
     suspended: Measured,
@@ -45,6 +49,13 @@ impl Cards {
             &self.memory,
         );
         with_unit("device_memory_used", "Used memory of a GPU or accelerator", Unit::Bytes, &self.memory_used);
+        with_unit("device_shares", "Memory that the shares of a card add up to", Unit::Bytes, &self.shares);
+        with_unit(
+            "device_memory_beyond_shares",
+            "Memory that a shared card uses beyond the sum of its shares",
+            Unit::Bytes,
+            &self.beyond_shares,
+        );
         with_unit(
             "device_power",
             "Power that a GPU or accelerator draws. Sensors can overlap, so do not add them",
@@ -63,8 +74,15 @@ impl Cards {
         gauges.sample(root, devices, &nvml, Instant::now())
     }
 
-    /// Replaces all values.
-    pub fn show(&self, measured: &Measurements) {
+    /// Replaces all values. `shares` has the sum of each shared card.
+    pub fn show(&self, measured: &Measurements, shares: &BTreeMap<String, f64>) {
+        let labels = |card: &String| vec![("device", card.clone())];
+        show(&self.shares, shares.iter().map(|(card, sum)| (labels(card), *sum)));
+        show(
+            &self.beyond_shares,
+            shares.iter().filter_map(|(card, sum)| Some((labels(card), excess(measured, card, *sum)?))),
+        );
+
         for (gauge, quantity, part) in [
             (&self.busy, Quantity::Use, None),
             (&self.memory, Quantity::Memory, Some("memory")),
@@ -94,8 +112,11 @@ mod tests {
         /// Sets every gauge.
         pub(in super::super) fn show_everything(&self) {
             let quantities = ["use", "memory", "memoryUsed", "power", "temperature", "suspended"];
-            let measured = quantities.map(|quantity| json!({"quantity": quantity, "part": "a", "value": 1.0}));
-            self.show(&serde_json::from_value(json!({"gpu-0": measured})).unwrap());
+            let measured = quantities.map(|quantity| json!({"quantity": quantity, "part": "device", "value": 1.0}));
+            self.show(
+                &serde_json::from_value(json!({"gpu-0": measured})).unwrap(),
+                &[("gpu-0".to_owned(), 1.0)].into(),
+            );
         }
     }
 }

@@ -38,7 +38,10 @@ pub fn texts(node: &str, assignment: &HatAssignment, devices: &[&Device], transi
         devices: &assignment.devices,
     };
     let of_agents = [("HATRACK_FENCING_TOKEN", transitions.to_string()), ("HATRACK_PHASE", phase.to_owned())];
-    let variables = environment::of(worn, devices.iter().copied()).into_iter().chain(of_agents);
+    let variables = environment::of(worn, devices.iter().copied())
+        .into_iter()
+        .chain(environment::of_share(assignment.share))
+        .chain(of_agents);
     let environment = variables
         .filter(|(_, value)| !value.chars().any(char::is_control))
         .fold(String::new(), |text, (name, value)| text + &format!("{name}={}\n", quoted(&value)));
@@ -46,6 +49,9 @@ pub fn texts(node: &str, assignment: &HatAssignment, devices: &[&Device], transi
         "hat": assignment.name, "binding": assignment.binding, "wearer": assignment.wearer, "phase": phase,
         "expiresAt": expires, "fencingToken": transitions, "devices": devices,
     });
+    if let Some(share) = assignment.share {
+        document["share"] = json!(share);
+    }
     if let Some(key) = &assignment.tunnel_key {
         document["tunnelKey"] = json!(key);
     }

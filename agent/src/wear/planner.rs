@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use hatrack_api::cluster_node::{HatAssignment, WornState};
+use hatrack_api::cluster_node::{Device, HatAssignment, WornState};
+use hatrack_api::share::can_hold;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::desired::{Desired, LeaseState, Limits, desired};
@@ -14,6 +15,22 @@ use super::wearer_id::WearerId;
 use crate::cleanup::States;
 use crate::clock::{Clock, since_boot};
 use crate::lease::{LeaseStatus, Renewal};
+use crate::observe::Observation;
+use crate::shares::Overused;
+
+/// What the other tasks know about the devices.
+#[derive(Clone, Copy)]
+pub struct Devices<'a> {
+    pub observation: Option<&'a Observation>,
+    pub cleanup: &'a States,
+    pub overused: &'a Overused,
+}
+
+impl<'a> Devices<'a> {
+    pub fn all(self) -> &'a [Device] {
+        self.observation.map_or(&[], |observation| &observation.inventory().devices)
+    }
+}
 
 /// An assigned hat without a record, as it is reported.
 pub struct NotStarted {
@@ -45,7 +62,7 @@ impl Planner {
         records: &mut RecordFile,
         assigned: Option<Vec<HatAssignment>>,
         lease: &LeaseStatus,
-        cleanup: &States,
+        devices: Devices<'_>,
         clock: &Clock,
         files: &ServiceFiles,
     ) {
@@ -81,11 +98,11 @@ impl Planner {
             let ends =
                 if is_known { end_of_term(&assignment, now, clock) } else { record.and_then(|record| record.ends) };
             let mut desired = desired(Some(&assignment), ends, record, &lease);
-            if matches!(desired, Desired::Wear { .. }) && needs_a_held_device(records, &assignment) {
+            if matches!(desired, Desired::Wear { .. }) && needs_a_held_device(records, &assignment, devices.all()) {
                 desired = Desired::Wait { reason: "waiting for another hat to release its devices", until: None };
             }
             let is_live = record.is_some_and(|record| record.stage != Stage::Ended);
-            if matches!(desired, Desired::Wear { .. }) && !is_live && !cleanup.allow(&assignment) {
+            if matches!(desired, Desired::Wear { .. }) && !is_live && !devices.cleanup.allow(&assignment) {
                 desired = Desired::Wait { reason: "waiting for its phones to be cleaned and recorded", until: None };
             }
             // An ended hat starts again only by a current assignment, not by an old one in its record.
@@ -163,19 +180,50 @@ fn renewed(before: Option<Renewed>, renewal: Renewal) -> Renewed {
     Renewed { sent: renewal.sent, transitions: renewal.fence, fenced_at }
 }
 
-/// Whether a hat that is to start needs a device that another hat has not released yet. The operator normally waits for
-/// the release, but cannot know of it after a restore from a backup.
-fn needs_a_held_device(records: &RecordFile, assignment: &HatAssignment) -> bool {
+/// Whether a hat that is to start needs a device that another hat has not released yet, unless all have shares that fit into it. The operator
+/// normally waits for the release, but cannot know of it after a restore from a backup.
+fn needs_a_held_device(records: &RecordFile, assignment: &HatAssignment, devices: &[Device]) -> bool {
     let is_live = |record: &Record| record.stage != Stage::Ended;
     if records.records.get(&assignment.binding).is_some_and(is_live) {
         return false;
     }
-    let mut others = records.records.values().filter(|record| is_live(record));
-    others.any(|record| record.assignment.devices.iter().any(|device| assignment.devices.contains(device)))
+
+    let others = records.records.values().filter(|record| is_live(record)).map(|record| &record.assignment);
+    assignment.devices.iter().any(|name| {
+        let holders = others.clone().filter(|other| other.devices.contains(name)).chain([assignment]);
+        let memory = devices.iter().find(|device| device.name == *name).and_then(Device::memory);
+
+        !can_hold(memory, &holders.map(|holder| holder.share).collect::<Vec<_>>())
+    })
 }
 
 /// When the term ends, as time since boot by the API server's clock.
 fn end_of_term(assignment: &HatAssignment, now: Duration, clock: &Clock) -> Option<Duration> {
     let left = assignment.expires_at.as_ref()?.0.duration_since(clock.now());
     if left.is_negative() { Some(now.saturating_sub(left.unsigned_abs())) } else { Some(now + left.unsigned_abs()) }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn a_hat_starts_beside_another_only_if_their_shares_fit_the_card() {
+        let hat = |binding: &str, bytes: Option<u8>| -> HatAssignment {
+            let share = bytes.map(|bytes| json!({"bytes": bytes, "thousandths": 1}));
+            from_value(json!({"binding": binding, "name": "h", "wearer": "w", "phase": "Active", "devices": ["gpu-0"], "share": share})).unwrap()
+        };
+        let card = json!({"name": "gpu-0", "class": "gpu", "capacity": {"memory": {"value": "24"}}, "health": {"state": "Ready", "reason": "Ok"}});
+        let cards: [Device; 1] = [from_value(card).unwrap()];
+        let waits = |held, wanted| {
+            let mut records = RecordFile::default();
+            records.records.insert("a".to_owned(), Record::new(hat("a", held), None, 0, Stage::Ending));
+            needs_a_held_device(&records, &hat("b", wanted), &cards)
+        };
+
+        assert!(!waits(Some(8), Some(16)));
+        assert!(waits(Some(9), Some(16)) && waits(None, Some(1)) && waits(Some(1), None) && waits(None, None));
+    }
 }

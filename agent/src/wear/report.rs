@@ -2,19 +2,20 @@
 
 use hatrack_api::cluster_node::{HatAssignment, HealthState, WornHat, WornState};
 use hatrack_api::health::{DEGRADED_PREFIX, DEVICES_LOST, Problem, Reason};
+use hatrack_api::share::OVERUSED;
 use hatrack_discover::phone::adb_serial;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::manager::named;
-use super::planner::Planner;
+use super::planner::{Devices, Planner};
 use super::problems::Problems;
 use super::record::{End, Record, RecordFile, Stage};
 use super::service_files::assigned_devices;
 use super::target::Units;
 use super::targets::Targets;
 use super::wearer_id::target_of;
-use crate::cleanup::States;
 use crate::observe::Observation;
+use crate::shares::Overused;
 
 /// The schema's limit for a message.
 const MAX_MESSAGE: usize = 512;
@@ -25,22 +26,23 @@ pub fn worn(
     planner: &mut Planner,
     targets: &Targets,
     problems: &Problems,
-    observation: Option<&Observation>,
-    cleanup: &States,
+    devices: Devices<'_>,
     now: &Time,
 ) -> Vec<WornHat> {
     let mut worn = Vec::new();
     let uids: Vec<String> = records.records.keys().cloned().collect();
     for (uid, record) in &mut records.records {
         let others: Vec<&str> = uids.iter().filter(|other| *other != uid).map(String::as_str).collect();
-        let shown = observation.map_or(&[][..], |observation| &observation.inventory().devices);
         let (state, message) = match state_and_message(record, &others, targets, problems.of(&record.assignment.name)) {
-            (WornState::Stopped, _) if cleanup.hold(&record.assignment, shown) => {
+            (WornState::Stopped, _) if devices.cleanup.hold(&record.assignment, devices.all()) => {
                 (WornState::Stopping, "its phones are being cleaned".to_owned())
+            }
+            (WornState::Running, message) if message.is_empty() => {
+                (WornState::Running, overuse(&record.assignment, devices.overused))
             }
             other => other,
         };
-        let message = with_missing_devices(message, observation, &record.assignment, state);
+        let message = with_missing_devices(message, devices.observation, &record.assignment, state);
         let since = match &record.reported {
             Some((last, since)) if *last == state => since.clone(),
             _ => now.clone(),
@@ -123,6 +125,13 @@ fn state_and_message(
         Stage::Ended if record.end.is_none_or(End::is_final) => (WornState::Stopped, String::new()),
         Stage::Ended => (WornState::Failed, record.end.map_or("", End::message).to_owned()),
     }
+}
+
+/// Empty unless a card of which the hat has a share is overused. It has no amounts, because each new message is a write.
+fn overuse(assignment: &HatAssignment, overused: &Overused) -> String {
+    let card = assignment.devices.iter().find(|card| assignment.share.is_some() && overused.contains(*card));
+
+    card.map(|card| format!("{card}{OVERUSED}")).unwrap_or_default()
 }
 
 /// Adds missing and unusable devices to the message. The operator moves the hat if this lasts.

@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::desired::Limits;
-use super::planner::Planner;
+use super::planner::{Devices, Planner};
 use super::problems::Problems;
 use super::record::{RecordStore, Stage};
 use super::service_files::ServiceFiles;
@@ -26,6 +26,7 @@ use crate::lease::LeaseStatus;
 use crate::node_store::CachedNode;
 use crate::observe::Observation;
 use crate::ownership::Ownership;
+use crate::shares::Overused;
 
 /// The event loop's timers stop during suspend. The limit keeps a deadline that has passed meanwhile from being missed
 /// for long.
@@ -40,6 +41,7 @@ pub struct Inputs {
     pub observations: watch::Receiver<Option<Arc<Observation>>>,
     pub lease: watch::Receiver<LeaseStatus>,
     pub cleanup: watch::Receiver<States>,
+    pub overused: watch::Receiver<Overused>,
 }
 
 /// Wears the hats that are assigned to this machine.
@@ -99,6 +101,7 @@ impl Wearer {
             self.inputs.observations.mark_unchanged();
             self.inputs.lease.mark_unchanged();
             self.inputs.cleanup.mark_unchanged();
+            self.inputs.overused.mark_unchanged();
             for _ in 0..MAX_PASSES {
                 if !self.reconcile().await {
                     break;
@@ -114,14 +117,7 @@ impl Wearer {
         let (assigned, lease) = (self.assigned(), self.inputs.lease.borrow().clone());
         // An earlier agent may have saved a hat as ended before it looked at the hold.
         holds::keep_held(&self.files.folder, &self.holds, &mut self.store.current);
-        self.planner.plan(
-            &mut self.store.current,
-            assigned,
-            &lease,
-            &self.inputs.cleanup.borrow(),
-            &self.clock,
-            &self.files,
-        );
+        self.plan(assigned, &lease);
         self.claim();
         self.report();
         self.problems.common = self.act().await.err();
@@ -136,6 +132,17 @@ impl Wearer {
         }
         self.report();
         self.problems.common.is_none() && before != self.stages()
+    }
+
+    fn plan(&mut self, assigned: Option<Vec<HatAssignment>>, lease: &LeaseStatus) {
+        let observation = self.inputs.observations.borrow().clone();
+        let devices = Devices {
+            observation: observation.as_deref(),
+            cleanup: &self.inputs.cleanup.borrow(),
+            overused: &self.inputs.overused.borrow(),
+        };
+
+        self.planner.plan(&mut self.store.current, assigned, lease, devices, &self.clock, &self.files);
     }
 
     fn claim(&self) {
@@ -201,8 +208,11 @@ impl Wearer {
             planner,
             targets,
             problems,
-            observation.as_deref(),
-            &inputs.cleanup.borrow(),
+            Devices {
+                observation: observation.as_deref(),
+                cleanup: &inputs.cleanup.borrow(),
+                overused: &inputs.overused.borrow(),
+            },
             &now,
         );
         let is_known = self.assigned().is_some();
@@ -230,12 +240,13 @@ impl Wearer {
         let retry = (!self.problems.is_empty()).then_some(self.retry);
         let check = self.targets.next_check(&self.store.current);
         let limit = [deadline, retry, check, holds::next_check(&self.store.current, now)].into_iter().flatten().min();
-        let Self { inputs: Inputs { node, observations, lease, cleanup }, targets, .. } = self;
+        let Self { inputs: Inputs { node, observations, lease, cleanup, overused }, targets, .. } = self;
         tokio::select! {
             Ok(()) = node.changed() => {}
             Ok(()) = observations.changed() => {}
             Ok(()) = lease.changed() => {}
             Ok(()) = cleanup.changed() => {}
+            Ok(()) = overused.changed() => {}
             () = targets.changed() => {}
             () = sleep(limit.unwrap_or(Duration::MAX)), if limit.is_some() => {}
             else => std::future::pending().await,

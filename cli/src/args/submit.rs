@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use hatrack_api::batch::{MAX_ARRAY, MAX_INDEX, MAX_REQUEUE};
 use hatrack_api::hat_binding::DeviceCount;
+use hatrack_api::rank::MAX_NODES;
 use hatrack_store::path::WorkPath;
 
 use super::options::ClusterOptions;
@@ -22,6 +23,7 @@ use super::wear::RequestOptions;
 Examples:
   hatrack submit trainer --devices gpu=1 -- python train.py
   hatrack submit trainer --array 0-39 --secret HF_TOKEN -- python train.py
+  hatrack submit trainer --nodes 2 --devices gpu=4 -- torchrun train.py
   hatrack submit trainer --requeue 8 -- python train.py --resume
   hatrack submit trainer --after trainer-x7k2p --from trainer-x7k2p:ckpt -- python evaluate.py")]
 pub struct Submit {
@@ -32,6 +34,10 @@ pub struct Submit {
     /// Run the command once for each index, which it finds in HATRACK_ARRAY_INDEX: `0-39`, `1,3,7` or `0-90:10`
     #[arg(long, value_name = "INDEXES", value_parser = indexes)]
     pub array: Option<BTreeSet<u32>>,
+
+    /// Run the command on this many machines at once, as one job; `--devices` and `--size` are for each of them
+    #[arg(short = 'N', long, value_name = "COUNT", conflicts_with_all = ["array", "node"], value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_NODES)))]
+    pub nodes: Option<u32>,
 
     /// Start only when this run, or all of this array, has succeeded
     #[arg(long, value_name = "NAME", value_parser = object_name)]
@@ -72,6 +78,13 @@ pub struct Submit {
 }
 
 impl Submit {
+    /// The index of each run: those of the array, or the ranks of the job. `None` if there is only the one run.
+    pub fn indexes(&self) -> Option<Vec<u32>> {
+        let ranks = self.nodes.filter(|nodes| *nodes > 1).map(|nodes| (0..nodes).collect());
+
+        ranks.or_else(|| self.array.as_ref().map(|all| all.iter().copied().collect()))
+    }
+
     pub fn request(&self) -> RequestOptions {
         RequestOptions {
             hat: self.hat.clone(),

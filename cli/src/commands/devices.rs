@@ -38,15 +38,21 @@ struct DeviceOutput<'a> {
     device: &'a Device,
     #[serde(skip_serializing_if = "Option::is_none")]
     holder: Option<Holder<'a>>,
+    /// All holders of a shared card. `holder` is the first of them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    shares: Vec<Holder<'a>>,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, Clone, Copy)]
+#[serde(rename_all = "camelCase")]
 struct Holder<'a> {
     hat: &'a str,
     wearer: &'a str,
     /// The UID.
     binding: &'a str,
     phase: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    share_bytes: Option<i64>,
 }
 
 pub async fn run(options: &Devices, printer: &Printer) -> anyhow::Result<Exit> {
@@ -96,10 +102,19 @@ fn text(
     Ok(devices::report(nodes, seen_at.map(|at| age::ago(at, clock::now())).as_deref(), layout))
 }
 
-fn outputs(node: &ClusterNode) -> Option<Vec<DeviceOutput<'_>>> {
-    let holder = |device: &Device| {
-        let hat = devices::holder(node, &device.name)?;
-        Some(Holder { hat: &hat.name, wearer: &hat.wearer, binding: &hat.binding, phase: &hat.phase })
+fn outputs<'a>(node: &'a ClusterNode) -> Option<Vec<DeviceOutput<'a>>> {
+    let output = |device: &'a Device| {
+        let holders = devices::holders(node, &device.name).map(|hat| Holder {
+            hat: &hat.name,
+            wearer: &hat.wearer,
+            binding: &hat.binding,
+            phase: &hat.phase,
+            share_bytes: hat.share.map(|share| share.bytes),
+        });
+
+        let holders: Vec<Holder<'_>> = holders.collect();
+        let shares = holders.iter().copied().filter(|holder| holder.share_bytes.is_some()).collect();
+        DeviceOutput { device, holder: holders.first().copied(), shares }
     };
-    Some(devices::reported(node)?.iter().map(|device| DeviceOutput { device, holder: holder(device) }).collect())
+    Some(devices::reported(node)?.iter().map(output).collect())
 }

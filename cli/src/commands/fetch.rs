@@ -1,5 +1,6 @@
 //! `hatrack fetch`: copies the kept files of runs.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -30,14 +31,24 @@ pub async fn run(options: &Fetch, printer: &Printer) -> anyhow::Result<Exit> {
     let found = runs::existing(&cluster, options.run.namespace.as_deref(), &options.run.name).await?;
     let is_array = runs::is_array_of(&found[0], &options.run.name);
 
-    let mut fetcher =
-        Fetcher { options, stores, is_array, printer, exit: Exit::Success, differs: false, silent: vec![] };
+    let mut fetcher = Fetcher {
+        options,
+        stores,
+        is_array,
+        printer,
+        exit: Exit::Success,
+        differs: false,
+        silent: vec![],
+        absences: BTreeMap::new(),
+    };
     let (started, waiting): (Vec<_>, Vec<_>) = found.iter().partition(|record| record.is_kept || !is_array);
     for record in started {
         if let Err(error) = fetcher.fetch(record).await {
             fetcher.fail(&error);
         }
     }
+
+    fetcher.report_absences(found.len());
 
     if !waiting.is_empty() {
         let names: Vec<String> = waiting.iter().map(|record| record.name.clone()).collect();
@@ -66,6 +77,8 @@ struct Fetcher<'a> {
     differs: bool,
     /// The nodes whose stores are not asked again.
     silent: Vec<String>,
+    /// How many ranks of a multi-node job lack each path. Often only the first saves a result.
+    absences: BTreeMap<String, usize>,
 }
 
 impl Fetcher<'_> {
@@ -78,6 +91,15 @@ impl Fetcher<'_> {
     fn fail(&mut self, error: &anyhow::Error) {
         let exit = errors::report(error, self.printer);
         self.lower(exit);
+    }
+
+    fn report_absences(&mut self, ranks: usize) {
+        let name = &self.options.run.name;
+
+        for (path, _) in std::mem::take(&mut self.absences).into_iter().filter(|(_, count)| *count == ranks) {
+            let hint = format!("`hatrack fetch {name}` copies all that there is");
+            self.fail(&CommandError::refused(format!("no rank of {name} has `{path}`"), hint).into());
+        }
     }
 
     fn folder_of(&self, record: &Record) -> anyhow::Result<PathBuf> {
@@ -115,6 +137,9 @@ impl Fetcher<'_> {
                     if summary.differing.len() + summary.changing.len() > 0 {
                         self.lower(Exit::No);
                     }
+                }
+                Err(error) if error.is_absent() && self.is_array && record.rank.is_some() => {
+                    *self.absences.entry(path.to_string()).or_default() += 1;
                 }
                 Err(error) if error.is_absent() => {
                     let hint = format!("`hatrack fetch {name}` copies all that there is");

@@ -3,6 +3,7 @@
 use futures::{StreamExt, stream};
 use hatrack_api::HatBinding;
 use hatrack_api::batch::Batch;
+use hatrack_api::rank::Rank;
 use hatrack_store::record::State;
 use kube::ResourceExt;
 
@@ -112,8 +113,12 @@ fn summary(name: &str, found: &[HatBinding], grace: Option<u32>) -> String {
     let worn = found.iter().filter(|binding| bindings::phase(binding).is_worn()).count();
 
     match found {
+        [first, ..] if Rank::of(first).is_some() => format!("{name} ends, with all ranks of its job{grace}"),
         [binding] => format!("{}{grace}", describe(binding)),
-        _ => format!("{name} ends, with {worn} of its {} requests worn{grace}", found.len()),
+        _ => format!(
+            "{name} ends: {worn} of its requests had their hats, and {} were waiting{grace}",
+            found.len() - worn
+        ),
     }
 }
 

@@ -1,6 +1,7 @@
 //! `hatrack submit`: queues runs that do not need this computer.
 //!
-//! The first binding has a heartbeat until the files are in a store. It does not start before that, and is withdrawn if this program dies.
+//! The first binding has a heartbeat until the files are in a store. It does not start before that, and is withdrawn if this program dies. That of a
+//! multi-node job has it until all bindings exist, because no rank could start without the others.
 
 mod earlier;
 mod files;
@@ -15,7 +16,7 @@ use std::time::Duration;
 use futures::{StreamExt, stream};
 use hatrack_api::batch::{Batch, Member, Source};
 use hatrack_api::hat::SuccessionPolicy;
-use hatrack_api::run::{Kind, Run};
+use hatrack_api::run::{Kind, Run, RunLimits};
 use hatrack_api::{Hat, HatBinding};
 use hatrack_hats::succession;
 use hatrack_store::record::Record;
@@ -56,17 +57,15 @@ pub async fn run(options: &Submit, printer: &Printer) -> anyhow::Result<Exit> {
     let (hat, mut request) = request::of(&cluster, &options.request(), None).await?;
     let (mut run, limits) = spec::of(&options.command, &hat)?;
 
-    let indexes: Vec<Option<u32>> =
-        options.array.as_ref().map_or(vec![None], |all| all.iter().copied().map(Some).collect());
+    let count = options.indexes().and_then(|all| all.len().try_into().ok());
+    let indexes: Vec<Option<u32>> = options.indexes().map_or(vec![None], |all| all.into_iter().map(Some).collect());
+    check_nodes(options, limits)?;
     check_attempts(options, &hat, indexes.len())?;
     has_store(kubernetes, Some("`hatrack submit`")).await?;
 
     let mut batch = Batch::default();
-    batch.member = Member::new(
-        name(options),
-        Uuid::new_v4().simple().to_string(),
-        options.array.as_ref().and_then(|all| all.len().try_into().ok()),
-    );
+    batch.member = Member::new(name(options), Uuid::new_v4().simple().to_string(), count);
+    batch.multi_node = options.nodes.is_some_and(|nodes| nodes > 1);
     batch.requeue = options.requeue;
     batch.after = earlier::awaited(&cluster, options, &request, printer).await?;
     let sources = earlier::sources(&cluster, options, &hat, &request, &batch.after, &indexes).await?;
@@ -139,6 +138,12 @@ fn has_slurm_options(script: &Path) -> bool {
     read && start.split(|byte| *byte == b'\n').any(|line| line.starts_with(b"#SBATCH"))
 }
 
+fn check_nodes(options: &Submit, limits: &RunLimits) -> Result<(), CommandError> {
+    limits.allows_nodes(&options.hat, options.nodes.unwrap_or(1)).map_err(|message| {
+        CommandError::refused(message, "ask for fewer, or ask an administrator to raise `run.maxNodes` of the hat")
+    })
+}
+
 fn check_attempts(options: &Submit, hat: &Hat, runs: usize) -> Result<(), CommandError> {
     let bindings = runs * (options.requeue as usize + 1);
 
@@ -201,33 +206,31 @@ impl Submission<'_> {
         let sent = async {
             let record = self.record_of(&binding).await?;
             secrets.send(self.kubernetes, &record.wearer).await?;
-            match upload {
-                Some(upload) => {
-                    files::send(
-                        self.cluster,
-                        self.kubernetes,
-                        upload,
-                        &record,
-                        self.request.node.as_deref(),
-                        self.printer,
-                    )
-                    .await
-                }
-                None => Ok(()),
+            if let Some(upload) = upload {
+                let node = self.request.node.as_deref();
+                files::send(self.cluster, self.kubernetes, upload, &record, node, self.printer).await?;
             }
+            if self.batch.multi_node { self.create_others().await } else { Ok(()) }
         };
         heartbeat::during(self.cluster, &binding, sent, self.printer).await?;
         self.kubernetes.end_heartbeat(&binding).await?;
 
         // The heartbeat of a computer that has slept has run out.
         let still = self.kubernetes.run_record(&self.record_of(&binding).await?.id).await?;
-        if still
-            .is_some_and(|record| record.state.is_ended() && record.started_at.is_none() && self.batch.after.is_empty())
-        {
+        if still.is_some_and(|record| {
+            (record.state.is_ended() || record.awaits_other_ranks())
+                && record.started_at.is_none()
+                && self.batch.after.is_empty()
+        }) {
             let hint = format!("`hatrack runs {}` says why; submit it again", binding.name_any());
             return Err(CommandError::failed("the run has ended while it was being submitted").with_hint(hint).into());
         }
 
+        if self.batch.multi_node { Ok(()) } else { self.create_others().await }
+    }
+
+    /// Creates all bindings but the first.
+    async fn create_others(&self) -> anyhow::Result<()> {
         let all = (0..=self.batch.requeue).flat_map(|attempt| self.indexes.iter().map(move |index| (*index, attempt)));
         let others: Vec<(Option<u32>, u32)> = all.skip(1).collect();
         for some in others.chunks(CONCURRENCY) {
@@ -258,6 +261,7 @@ impl Submission<'_> {
         let run = options.namespace.as_ref().map_or_else(|| name.clone(), |namespace| format!("-n {namespace} {name}"));
         let what = match self.indexes.len() {
             1 => name.clone(),
+            count if self.batch.multi_node => format!("{name} on {count} machines"),
             count => format!("{name} with {count} runs"),
         };
         self.printer.ok(&format!("{what} is queued, and no longer needs this computer"));

@@ -7,6 +7,7 @@ use std::path::Path;
 use hatrack_api::HatBinding;
 use hatrack_api::hat_binding::{Cosignature, Phase, condition};
 use hatrack_api::health::Reason;
+use hatrack_api::rank::WAITS_FOR_RANK;
 use hatrack_api::run::Run;
 use hatrack_hats::throttles::Held;
 use hatrack_hats::{Moment, obstacles, placement};
@@ -49,15 +50,17 @@ pub async fn run(options: &Why, printer: &Printer) -> anyhow::Result<Exit> {
     };
     let found: Vec<&HatBinding> = snapshot.bindings.iter().filter(is_selected).collect();
     let binding = match found.as_slice() {
-        [binding] => binding,
+        [binding] => *binding,
         [] => {
             let records = crate::runs::named(&cluster, Some(&namespace), name).await?;
-            if !records.is_empty() {
-                return explain_runs(&cluster, &records, options, printer).await;
+            match of_job(&snapshot, &records) {
+                Some(rank) => rank,
+                None if records.is_empty() => {
+                    let namespace = (!options.all_namespaces).then_some(namespace.as_str());
+                    return Err(missing_binding::error(name, namespace, &snapshot.bindings, cluster.folder()));
+                }
+                None => return explain_runs(&cluster, &records, options, printer).await,
             }
-
-            let namespace = (!options.all_namespaces).then_some(namespace.as_str());
-            return Err(missing_binding::error(name, namespace, &snapshot.bindings, cluster.folder()));
         }
         several => return Err(ambiguous(several).into()),
     };
@@ -73,20 +76,36 @@ pub async fn run(options: &Why, printer: &Printer) -> anyhow::Result<Exit> {
     Ok(if answer.worn && !answer.is_faulty() { Exit::Success } else { Exit::No })
 }
 
+/// The binding that explains a multi-node job: that of a rank with a problem of its own, or else that of the first.
+fn of_job<'a>(snapshot: &'a Snapshot, ranks: &[Record]) -> Option<&'a HatBinding> {
+    let open = ranks.iter().filter(|record| record.rank.is_some() && !record.state.is_ended());
+    let bindings = open.filter_map(|record| {
+        let uid = &record.binding.as_ref()?.uid;
+        let binding = snapshot.bindings.iter().find(|binding| binding.metadata.uid.as_ref() == Some(uid))?;
+        let is_slow = record.state == State::Starting
+            && record.cause.as_ref().is_some_and(|why| !why.starts_with(WAITS_FOR_RANK));
+        Some((binding, is_slow || health::of_binding(binding).is_some()))
+    });
+
+    bindings.min_by_key(|(_, has_problem)| !has_problem).map(|(binding, _)| binding)
+}
+
 /// For a run whose binding is gone, or an array.
 async fn explain_runs(cluster: &Cluster, found: &[Record], options: &Why, printer: &Printer) -> anyhow::Result<Exit> {
     match found {
-        [record] if record.state.is_ended() && matches!(options.output.output, Format::Table | Format::Wide) => {
+        [record, others @ ..]
+            if (others.is_empty() || record.rank.is_some())
+                && record.state.is_ended()
+                && matches!(options.output.output, Format::Table | Format::Wide) =>
+        {
             let ago = record.ended_at.map(|time| age::ago(time, clock::now())).unwrap_or_default();
-            let node = record.node.as_ref().map(|node| format!(" on {node}")).unwrap_or_default();
+            let nodes: Vec<String> = found.iter().filter_map(|record| record.node.clone()).collect();
+            let node = if nodes.is_empty() { String::new() } else { format!(" on {}", runs::some(&nodes)) };
+            let name = if others.is_empty() { &record.name } else { &record.member.name };
             let heading =
                 format!("the run of {} with {} has ended {ago}{node}", wearer::short(&record.wearer), record.hat);
             let outcome = indented(&records::outcome(record), 2, printer.width);
-            printer.data(&format!(
-                "{}  {}\n{outcome}",
-                paint(style::HEADING, &clean(&record.name)),
-                clean(&heading)
-            ))?;
+            printer.data(&format!("{}  {}\n{outcome}", paint(style::HEADING, &clean(name)), clean(&heading)))?;
         }
         _ => super::runs::print(cluster, found, false, &options.output, printer).await?,
     }
@@ -224,7 +243,7 @@ impl Answer {
         nodes.sort_by(|a, b| b.fits.cmp(&a.fits).then_with(|| order::natural(&a.node, &b.node)));
         let advisor = Advisor { world: &world, folder, binding, uid: &uid, nodes: &per_node, now };
         let problem = NodeProblem::of(snapshot, binding, &uid);
-        let remedy = problem.iter().map(|problem| advisor.remedy(problem.reason, &problem.node));
+        let remedy = problem.iter().map(|problem| advisor.remedy(problem.reason, &problem.message, &problem.node));
         let mut changes: Vec<String> = remedy.chain(held.iter().map(|held| advisor.advice(held))).collect();
         let is_stuck = waits && held.is_empty() && is_rejected(binding);
         let start = (waits && !is_stuck).then(|| start::of(snapshot, &uid, now, Effort::Thorough)).flatten();

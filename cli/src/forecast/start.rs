@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hatrack_api::hat_binding::Phase;
+use hatrack_api::rank::Rank;
 use hatrack_api::{HatBinding, batch};
 use hatrack_hats::throttles::Rule;
 use hatrack_hats::{Moment, Periods, World, placement, succession, umwelts, why};
@@ -152,7 +153,7 @@ fn predict(snapshot: &Snapshot, now: Moment, effort: Effort, is_sought: impl Fn(
     for (uid, binding) in world.bindings().filter(|(uid, binding)| waits(binding) && is_sought(uid)) {
         // The runs of a sweep ask for the same.
         let spec = &binding.spec;
-        let size = spec.run.as_ref().map(|run| (&run.size, &run.image));
+        let size = spec.run.as_ref().map(|run| (&run.size, &run.image, Rank::of_run(run).map(|rank| rank.count)));
         let asked = format!(
             "{:?}",
             (&spec.hat, &spec.devices, &spec.node_name, spec.term_seconds, spec.tunnel_key.is_some(), size)

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 
 use hatrack_api::HatSwap;
 use hatrack_api::hat_swap::{BindingRef, SwapEvent};
+use hatrack_api::share::Share;
 use jiff::Timestamp;
 
 #[derive(Debug)]
@@ -28,6 +29,7 @@ pub struct Record {
 pub struct Worn {
     pub node: Option<String>,
     pub devices: Vec<String>,
+    pub share: Option<Share>,
     pub expires: Option<Timestamp>,
 }
 
@@ -49,6 +51,7 @@ impl From<HatSwap> for Record {
             worn: spec.outcome.filter(|outcome| outcome.phase.is_worn()).map(|outcome| Worn {
                 node: outcome.node_name,
                 devices: outcome.devices,
+                share: outcome.share,
                 expires: outcome.expires_at.map(|time| time.0),
             }),
         }

@@ -1,9 +1,10 @@
-//! Sums the times for which hats and their devices were held, whether or not they were busy.
+//! Sums the times for which hats and their devices were held, whether or not they were busy. A share counts as its part of the card.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use hatrack_api::cluster_node::DeviceClass;
+use hatrack_api::share;
 use jiff::{SignedDuration, Timestamp};
 use serde::Serialize;
 
@@ -34,7 +35,9 @@ impl Sum {
             (DeviceClass::Phone, &mut self.phone_seconds),
             (DeviceClass::Accelerator, &mut self.accelerator_seconds),
         ] {
-            *sum += worn.devices.iter().filter(|name| name.starts_with(class.as_str())).map(|_| seconds).sum::<i64>();
+            let devices = worn.devices.iter().filter(|name| name.starts_with(class.as_str())).count();
+            let thousandths = i64::try_from(share::thousandths(devices, worn.share)).unwrap_or(0);
+            *sum += seconds * thousandths / 1000;
         }
     }
 }
@@ -118,7 +121,7 @@ mod tests {
             event: if node.is_some() { SwapEvent::SwapOn } else { SwapEvent::SwapOff },
             reason: None,
             message: String::new(),
-            worn: node.map(|node| Worn { node: Some(node.to_owned()), devices, expires: Some(at(50)) }),
+            worn: node.map(|node| Worn { node: Some(node.to_owned()), devices, share: None, expires: Some(at(50)) }),
         }
     }
 
@@ -138,6 +141,16 @@ mod tests {
         assert_eq!(hours(&moved, false, &on_b), (10, 0));
         let window = HistoryFilter { since: Some(at(2)), until: Some(at(6)), ..HistoryFilter::default() };
         assert_eq!(hours(&moved, false, &window), (4, 0));
+    }
+
+    #[test]
+    fn a_share_counts_as_its_part_of_each_card() {
+        let mut worn = record(1, 0, Some("a")).worn.unwrap();
+        worn.share = Some(share::Share::of(8, [32, 32]));
+
+        let mut sum = Sum::default();
+        sum.add(&worn, HOUR);
+        assert_eq!((sum.worn_seconds, sum.gpu_seconds, sum.phone_seconds), (HOUR, HOUR / 2, 0));
     }
 
     #[test]

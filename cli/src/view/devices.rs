@@ -1,6 +1,7 @@
 //! Formats the devices of all nodes.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use hatrack_api::ClusterNode;
 use hatrack_api::cluster_node::{Device, HatAssignment, condition};
@@ -65,7 +66,7 @@ pub fn doubts(nodes: &[ClusterNode]) -> Vec<String> {
 pub fn summary(nodes: &[ClusterNode]) -> String {
     let found = all(nodes);
     let usable = found.iter().filter(|(_, found)| found.health.is_usable()).count();
-    let used = found.iter().filter(|(node, found)| holder(node, &found.name).is_some()).count();
+    let used = found.iter().filter(|(node, found)| holders(node, &found.name).next().is_some()).count();
     match found.len() {
         0 => "no devices are reported".to_owned(),
         1 => format!("1 device, {usable} usable, {used} in use"),
@@ -103,14 +104,24 @@ pub fn table<'a>(devices: impl IntoIterator<Item = Found<'a>>, wide: bool) -> Ta
     table
 }
 
-/// The hat that has a device. It keeps it until the node has stopped the hat.
-pub fn holder<'a>(node: &'a ClusterNode, device: &str) -> Option<&'a HatAssignment> {
-    let hats = node.status.as_ref()?.hats.as_deref()?;
-    hats.iter().find(|hat| hat.devices.iter().any(|used| used == device))
+/// The hat that has a device, or those that share it. Each keeps it until the node has stopped the hat.
+pub fn holders<'a>(node: &'a ClusterNode, device: &str) -> impl Iterator<Item = &'a HatAssignment> {
+    let hats = node.status.iter().flat_map(|status| status.hats.iter().flatten());
+
+    hats.filter(move |hat| hat.devices.iter().any(|used| used == device))
 }
 
-/// The hat and the wearer that use a device: `trainer: farm/ada`.
+/// The hat and the wearer that use a device: `trainer: farm/ada`. For a shared card: `notebook: ada 8Gi, bob 8Gi`.
 pub fn user(node: &ClusterNode, device: &str) -> Option<String> {
-    let hat = holder(node, device)?;
-    Some(format!("{}: {}", hat.name, wearer::short(&hat.wearer)))
+    let mut by_hat: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    for hat in holders(node, device) {
+        let share = hat.share.map(|share| format!(" {}", share.amount())).unwrap_or_default();
+        by_hat.entry(&hat.name).or_default().push(format!("{}{share}", wearer::short(&hat.wearer)));
+    }
+
+    let of_hat = |(hat, mut wearers): (&str, Vec<String>)| {
+        wearers.sort();
+        format!("{hat}: {}", wearers.join(", "))
+    };
+    by_hat.into_iter().map(of_hat).reduce(|all, next| format!("{all}; {next}"))
 }

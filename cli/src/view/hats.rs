@@ -262,6 +262,10 @@ fn facts(hat: &Hat, snapshot: &Snapshot, layout: Layout, now: Timestamp) -> Stri
         ("run", spec.run.iter().filter(|run| run.build).map(|_| "only builds").collect()),
         ("run images", spec.run.as_ref().map(|run| run.images.join(", ")).unwrap_or_default()),
         ("run sizes", spec.run.as_ref().map(super::runs::sizes).unwrap_or_default()),
+        (
+            "run nodes",
+            spec.run.as_ref().and_then(|run| run.max_nodes).map(|most| format!("up to {most}")).unwrap_or_default(),
+        ),
         ("run volume", spec.run.as_ref().and_then(|run| run.volume.clone()).unwrap_or_default()),
         ("wearers", spec.max_wearers.map(|max| format!("at most {max}")).unwrap_or_default()),
         ("devices", max_devices.map(|max| format!("at most {max} for each wearer")).unwrap_or_default()),
@@ -355,7 +359,9 @@ fn needs(requirements: Option<&Requirements>) -> Vec<String> {
         let selectors =
             request.selectors.iter().map(|selector| format!("`{selector}`")).collect::<Vec<_>>().join(" and ");
         let with = if selectors.is_empty() { "" } else { " with " };
-        format!("{count} {}{plural}{with}{selectors}", request.class)
+        let each = if count == 1 { "" } else { "each of " };
+        let share = request.share.as_ref().map(|share| format!("{share} of {each}")).unwrap_or_default();
+        format!("{share}{count} {}{plural}{with}{selectors}", request.class)
     };
     let node = requirements.node.iter().map(|expression| format!("a node with `{expression}`"));
     node.chain(requirements.devices.iter().map(device)).collect()

@@ -1,6 +1,6 @@
 //! Formats the records of runs.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use anstyle::Style;
 use hatrack_api::HatBinding;
@@ -36,6 +36,8 @@ pub struct Entry<'a> {
     array: Option<&'a str>,
     array_id: Option<&'a str>,
     index: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    job: Option<Job<'a>>,
     state: State,
     exit_code: Option<i32>,
     cause: Option<&'a str>,
@@ -48,16 +50,34 @@ pub struct Entry<'a> {
     log_gap: Option<&'a str>,
 }
 
+/// The multi-node job of a rank.
+#[derive(Serialize)]
+struct Job<'a> {
+    name: &'a str,
+    id: &'a str,
+    rank: Option<u32>,
+    nodes: Option<u32>,
+}
+
 pub fn entry(record: &Record) -> Entry<'_> {
+    let member = &record.member;
+    let index = member.index.filter(|_| record.rank.is_none());
+
     Entry {
         id: record.id.as_str(),
         name: &record.name,
         namespace: &record.namespace,
         hat: &record.hat,
         wearer: &record.wearer,
-        array: record.member.index.map(|_| record.member.name.as_str()),
-        array_id: record.member.index.map(|_| record.member.id.as_str()),
-        index: record.member.index,
+        array: index.map(|_| member.name.as_str()),
+        array_id: index.map(|_| member.id.as_str()),
+        index,
+        job: record.rank.as_ref().map(|_| Job {
+            name: &member.name,
+            id: &member.id,
+            rank: member.index,
+            nodes: member.count,
+        }),
         state: record.state,
         exit_code: record.exit_code,
         cause: record.cause.as_deref(),
@@ -91,7 +111,8 @@ const fn style_of(state: State) -> Style {
 /// How long a run has run, in all its attempts.
 pub fn time(record: &Record, now: Timestamp) -> Option<String> {
     let present = record.started_at?.duration_until(now).as_secs().max(0);
-    let seconds = record.seconds + if record.state == State::Running { present } else { 0 };
+    let seconds =
+        record.seconds + if record.state == State::Running && !record.awaits_other_ranks() { present } else { 0 };
 
     Some(age::between(Timestamp::UNIX_EPOCH, Timestamp::from_second(seconds).ok()?))
 }
@@ -114,10 +135,15 @@ fn counts<'a>(records: impl IntoIterator<Item = &'a Record>) -> String {
     counts.iter().map(|(state, count)| format!("{count} {state}")).collect::<Vec<_>>().join(", ")
 }
 
+/// A multi-node job counts once.
 pub fn summary(records: &[Record]) -> String {
-    match records.len() {
+    let mut jobs = HashSet::new();
+    let runs: Vec<&Record> =
+        records.iter().filter(|it| it.rank.is_none() || jobs.insert((&it.wearer, &it.member.id))).collect();
+
+    match runs.len() {
         0 => "no runs".to_owned(),
-        count => format!("{count} run{}: {}", if count == 1 { "" } else { "s" }, counts(records)),
+        count => format!("{count} run{}: {}", if count == 1 { "" } else { "s" }, counts(runs)),
     }
 }
 
@@ -139,7 +165,7 @@ pub struct Listing<'a> {
     /// They tell why a run waits.
     pub bindings: &'a [HatBinding],
     pub starts: &'a Starts,
-    /// Whether an array is one row.
+    /// Whether an array or a multi-node job is one row.
     pub folds: bool,
     pub wide: bool,
     pub now: Timestamp,
@@ -167,7 +193,9 @@ impl Listing<'_> {
 
         for row in self.rows(records) {
             let first = row[0];
-            let is_array = self.folds && first.member.index.is_some();
+            let is_folded = self.folds && first.member.index.is_some();
+            let is_array = is_folded && first.rank.is_none();
+            let nodes: Vec<&str> = row.iter().filter_map(|record| record.node.as_deref()).collect();
             let one = Some(first).filter(|_| !is_array);
             let waiting =
                 row.iter().find(|record| record.state == State::Queued).and_then(|record| request_of(record, &by_uid));
@@ -177,17 +205,17 @@ impl Listing<'_> {
             );
 
             table.row([
-                Cell::plain(if is_array { &first.member.name } else { &first.name }),
+                Cell::plain(if is_folded { &first.member.name } else { &first.name }),
                 Cell::optional((has_others || self.wide).then(|| wearer::short(&first.wearer))),
                 Cell::plain(&first.hat),
                 state,
                 Cell::optional(one.and_then(|record| record.exit_code).map(|code| code.to_string())),
-                Cell::optional(one.and_then(|record| record.node.as_ref())),
+                Cell::optional((!is_array && !nodes.is_empty()).then(|| nodes.join(","))),
                 Cell::optional(one.and_then(|record| time(record, self.now))),
                 Cell::plain(age::ago(first.submitted_at, self.now)),
                 Cell::optional(waiting.and_then(|binding| self.start(binding))),
                 Cell::optional(row.iter().filter_map(|record| expiry(record)).min().map(|time| self.expires(time))),
-                Cell::optional(self.wide.then(|| if is_array { first.member.id.as_str() } else { first.id.as_str() })),
+                Cell::optional(self.wide.then(|| if is_folded { first.member.id.as_str() } else { first.id.as_str() })),
                 Cell::plain(self.why(&row, is_array, waiting)),
             ]);
         }
@@ -234,7 +262,11 @@ impl Listing<'_> {
         } else {
             let attempt =
                 (first.attempt > 0).then(|| format!("attempt {} of {}", first.attempt + 1, first.requeue + 1));
-            let cause = if first.state == State::Succeeded { doubt(first) } else { first.cause.as_deref() };
+            let cause = if first.state == State::Succeeded {
+                row.iter().find_map(|rank| doubt(rank))
+            } else {
+                first.cause.as_deref()
+            };
             [attempt, cause.map(str::to_owned), waits]
         };
         parts.into_iter().flatten().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("; ")
@@ -268,5 +300,41 @@ mod tests {
 
         assert_eq!(after(2, 600).unwrap(), "1 of its 3 runs were never submitted, or were removed");
         assert_eq!([after(2, 60), after(1, 600), after(3, 600)], [None, None, None]);
+    }
+
+    fn record(fields: serde_json::Value) -> Record {
+        let mut record = json!({"id": "0".repeat(32), "name": "a-0", "namespace": "a", "hat": "a", "wearer": "a", "keepDays": 7,
+            "member": {"name": "a", "id": "0", "index": 0, "count": 2}, "state": "Succeeded", "submittedAt": Timestamp::UNIX_EPOCH});
+
+        record.as_object_mut().unwrap().extend(from_value::<serde_json::Map<_, _>>(fields).unwrap());
+        from_value(record).unwrap()
+    }
+
+    fn row(records: &[Record]) -> String {
+        let listing =
+            Listing { bindings: &[], starts: &Starts::new(), folds: true, wide: false, now: Timestamp::UNIX_EPOCH };
+
+        anstream::adapter::strip_str(&listing.table(records).render(None, false, 0)).to_string()
+    }
+
+    #[test]
+    fn an_array_names_the_phone_that_a_success_has_lost() {
+        let careless = record(json!({"name": "a-1", "cause": format!("{COMMAND_ENDED}; phone-a missing")}));
+        let row = row(&[record(json!({"cause": COMMAND_ENDED})), careless]);
+
+        assert!(row.contains("2 Succeeded") && row.contains("a-1: ") && row.contains("phone-a missing"), "{row}");
+    }
+
+    #[test]
+    fn a_multi_node_job_is_one_run() {
+        let ranks =
+            ["n", "m"].map(|node| record(json!({"rank": {}, "node": node, "state": "Failed", "cause": "rank 1: bug"})));
+        let row = row(&ranks);
+
+        assert!(
+            row.lines().count() == 1 && row.starts_with("a ") && row.contains(" n,m ") && row.contains("rank 1: bug"),
+            "{row}"
+        );
+        assert_eq!(summary(&ranks), "1 run: 1 Failed");
     }
 }

@@ -56,7 +56,10 @@ pub fn lines(run: &Run) -> Vec<String> {
 fn of_batch(batch: &Batch) -> Vec<String> {
     let from =
         batch.from.as_ref().map(|from| format!("with /work/{} of the run {} ({})", from.path, from.name, from.id));
-    let index = batch.member.index.map(|index| format!("with HATRACK_ARRAY_INDEX={index}"));
+    let index = batch.member.index.map(|index| match batch.member.count.filter(|_| batch.multi_node) {
+        Some(nodes) => format!("as rank {index} of a job on {nodes} machines, whose ranks reach each other"),
+        None => format!("with HATRACK_ARRAY_INDEX={index}"),
+    });
     let after = batch.after.iter().map(|member| format!("after the success of {}", member.full_name()));
     let attempt = (batch.requeue > 0).then(|| {
         format!(

@@ -36,3 +36,20 @@ fn devices_are_listed_with_state_remedy_and_holder() {
     session.set("COLUMNS", "60").run("devices");
     assert_golden!("devices", session);
 }
+
+#[test]
+fn a_shared_card_shows_all_its_wearers() {
+    let share = |who: &str, hat: &str| {
+        json!({"binding": who, "name": hat, "phase": "Active", "wearer": format!("spiffe://cluster.local/people/{who}"),
+            "devices": ["gpu-0"], "share": {"bytes": 8_i64 << 30, "thousandths": 333}})
+    };
+    let mut nodes = samples::three();
+    nodes[0]["status"]["devices"] =
+        json!([{"name": "gpu-0", "class": "gpu", "health": {"state": "Ready", "reason": "DriverBound"}}]);
+    nodes[0]["status"]["hats"] = json!([share("bob", "notebook"), share("ada", "notebook"), share("cyd", "serve")]);
+
+    let mut session = Session::new();
+    samples::write(&nodes, &session.folder().join("lab"));
+    session.set("HATRACK_CLUSTER", "lab").run("devices gpu-1 -o wide").run("devices gpu-1 -o json");
+    assert_golden!("shared-card", session);
+}

@@ -9,6 +9,7 @@
 //! | `HATRACK_EXPIRES_AT` | end of the term, RFC 3339; absent if the term is unlimited |
 //! | `HATRACK_DEVICES` | names of the devices, separated by spaces; absent without devices |
 //! | `HATRACK_DEVICE_NODES` | their paths in `/dev`, separated by spaces |
+//! | `HATRACK_SHARE_BYTES` | the wearer's [share](crate::share) of the memory of each; absent if it has them alone |
 //! | `HATRACK_ANDROID_SERIALS` | the names that `adb -s` takes for the phones, separated by spaces |
 //! | `ANDROID_SERIAL` | that name of the phone, if there is exactly one, because adb does not accept a list |
 //! | `NVIDIA_VISIBLE_DEVICES`, `CUDA_VISIBLE_DEVICES` | UUIDs of the NVIDIA GPUs, separated by commas, for containers and for processes |
@@ -18,6 +19,7 @@
 use std::collections::BTreeMap;
 
 use crate::cluster_node::{Device, DeviceClass, attribute};
+use crate::share::{self, Share};
 
 /// A hat that is worn, as far as its variables need it.
 #[derive(Clone, Copy, Debug)]
@@ -68,6 +70,11 @@ pub fn of<'a>(worn: Worn<'_>, known: impl IntoIterator<Item = &'a Device>) -> Ve
         ("NVIDIA_VISIBLE_DEVICES", gpus.as_ref().and_then(|gpus| list(gpus, ","))),
     ];
     variables.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()
+}
+
+/// The further variable of a wearer that has a share.
+pub fn of_share(share: Option<Share>) -> Option<(&'static str, String)> {
+    Some((share::VARIABLE, share?.bytes.to_string()))
 }
 
 /// Changes the variables for a command that reaches its phones through a tunnel, at this port of its own loopback.

@@ -9,6 +9,7 @@ pub use crate::authority::{Authority, AuthorityRule};
 use crate::cluster_node::device::DeviceClass;
 use crate::hat_policy::WearerVerdict;
 use crate::run::RunLimits;
+use crate::{patterns, resources};
 
 /// Condition types of a Hat, written by the operator.
 pub mod condition {
@@ -70,6 +71,9 @@ pub const MAX_DEVICES: i64 = 64;
 #[x_kube(validation = Rule::new("!has(self.run) || !has(self.throttles) || !has(self.throttles.quorumGated) || !self.throttles.quorumGated || \
     !((has(self.run.exec) && self.run.exec) || has(self.run.cache))")
     .message("a hat with co-signers has no run.exec or run.cache: they would run what nobody has signed"))]
+#[x_kube(validation = Rule::new("!has(self.run) || !has(self.run.maxNodes) || self.run.maxNodes == 1 || (has(self.requirements) && \
+    (!has(self.requirements.devices) || self.requirements.devices.all(d, d.class != 'phone')))")
+    .message("run.maxNodes needs requirements, which may be empty, and no phones: hatrack has to choose the machines of a job"))]
 #[x_kube(validation = Rule::new("!has(self.port) || has(self.requirements)")
     .message("a hat with a port needs requirements: its service runs on a node"))]
 #[x_kube(validation = Rule::new("!has(self.port) || (has(self.maxWearers) && self.maxWearers == 1)")
@@ -296,13 +300,15 @@ pub struct HatThrottles {
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("!has(self.devices) || self.devices.map(d, has(d.count) ? d.count : 1).sum() <= 64")
     .message("a wearer can have at most 64 devices"))]
+#[x_kube(validation = Rule::new("!has(self.devices) || self.devices.all(d, !has(d.share) || (d.class != 'phone' && self.devices.size() == 1))")
+    .message("a share is of GPUs or accelerators, and its entry is the only one in devices"))]
 pub struct Requirements {
     /// CEL expressions over `node`, such as `node.class == 'gpu-worker'`. All of them must be true.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16), inner(length(min = 1, max = 1024)))]
     pub node: Vec<String>,
 
-    /// Devices that the wearer gets for exclusive use.
+    /// Devices that the wearer gets, for exclusive use unless an entry has `share`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".to_owned()]))]
@@ -313,6 +319,14 @@ impl Requirements {
     /// Whether one of the requests is for phones.
     pub fn has_phones(&self) -> bool {
         self.devices.iter().any(|request| request.class == DeviceClass::Phone)
+    }
+
+    /// The bytes that the wearer gets of each card, if it shares them.
+    pub fn share(&self) -> Option<i64> {
+        match &self.devices[..] {
+            [only] => only.share.as_deref().map(resources::bytes),
+            _ => None,
+        }
     }
 
     /// The numbers of devices by class: `2 gpu, 1 phone`. `None` if there are none.
@@ -343,6 +357,10 @@ pub struct DeviceRequest {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8), inner(length(min = 1, max = 1024)))]
     pub selectors: Vec<String>,
+    /// Memory that the wearer gets of each card, such as `8Gi`. Other shares then use the rest. Nothing keeps a program within its share.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(regex(pattern = patterns::BYTES))]
+    pub share: Option<String>,
 }
 
 /// Who gets the hat when a term ends.

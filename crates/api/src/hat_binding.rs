@@ -9,6 +9,7 @@ use crate::authority::Authority;
 use crate::patterns;
 use crate::resources::Resources;
 use crate::run::Run;
+use crate::share::Share;
 
 /// The finalizer that keeps a deleted binding until its end is recorded and its authority is revoked. The operator adds it to a
 /// binding that was created without it.
@@ -377,6 +378,9 @@ pub struct HatBindingStatus {
     #[schemars(length(max = 64), inner(length(max = 63)))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub devices: Vec<String>,
+    /// The part of each of these devices that the wearer has. Absent if it has them alone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub share: Option<Share>,
     /// Cores and memory that the run takes of its node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<Resources>,

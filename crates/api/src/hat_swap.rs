@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::hat_binding::{Phase, SPIFFE_ID_PATTERN};
 use crate::resources::Resources;
+use crate::share::Share;
 
 /// A transition of a HatBinding.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
@@ -171,6 +172,9 @@ pub struct Outcome {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(max = 63)))]
     pub devices: Vec<String>,
+    /// Share of these devices after the transition.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub share: Option<Share>,
     /// Cores and memory after the transition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<Resources>,

@@ -26,10 +26,12 @@ pub mod person;
 pub mod pheromone;
 pub mod proposal;
 pub mod quantity;
+pub mod rank;
 pub mod resources;
 pub mod run;
 #[doc(hidden)]
 pub mod run_phones;
+pub mod share;
 mod submission;
 pub mod umwelt;
 

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::build::{self, Build};
 use crate::resources::{self, Resources};
-use crate::submission::Batch;
+use crate::submission::{Batch, MAX_NODES};
 use crate::{patterns, quantity};
 
 /// Namespace of the Jobs, pods, claims and volumes of runs.
@@ -201,6 +201,11 @@ pub struct RunLimits {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(regex(pattern = patterns::BYTES))]
     pub max_files: Option<String>,
+
+    /// Maximum number of machines of one job (`hatrack submit --nodes`). The devices of the hat and the size are for each of them. Defaults to 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = MAX_NODES))]
+    pub max_nodes: Option<u32>,
 }
 
 /// A volume that the wearers of a hat share.
@@ -258,8 +263,21 @@ impl RunLimits {
         if run.files.as_ref().is_some_and(|files| files.bytes.unsigned_abs() > self.files_limit()) {
             return Err(format!("the files are larger than the hat {name} allows"));
         }
+        let nodes = run.batch.as_ref().filter(|batch| batch.multi_node).and_then(|batch| batch.member.count);
+        self.allows_nodes(name, nodes.unwrap_or(1))?;
+
         let size = self.sizes.iter().find(|size| size.name == run.size);
         size.ok_or_else(|| format!("the hat {name} has no size named {}", run.size))
+    }
+
+    /// Says why the hat `name` does not allow a job on so many machines.
+    pub fn allows_nodes(&self, name: &str, nodes: u32) -> Result<(), String> {
+        match self.max_nodes.unwrap_or(1) {
+            most if most < nodes => {
+                Err(format!("the job is for {nodes} machines, and the hat {name} grants at most {most}"))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// `startSeconds`, or its default.

@@ -15,6 +15,9 @@ pub const MAX_INDEX: u32 = 999_999;
 /// Most times that a run is queued again.
 pub const MAX_REQUEUE: u32 = 100;
 
+/// Most machines of a multi-node job.
+pub const MAX_NODES: u32 = 64;
+
 /// Pattern of the id of a submission or of a run.
 const ID: &str = "^[0-9a-f]{32}$";
 
@@ -22,11 +25,19 @@ const ID: &str = "^[0-9a-f]{32}$";
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 #[x_kube(validation = Rule::new("!has(self.attempt) || (has(self.requeue) && self.attempt <= self.requeue)")
     .message("attempt is at most requeue"))]
+#[x_kube(validation = Rule::new("!has(self.multiNode) || !self.multiNode || \
+    (has(self.member.index) && has(self.member.count) && self.member.index < self.member.count)")
+    .message("a rank of a multi-node job has a member.index below its member.count"))]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct Batch {
     /// The submission, and the place of this run in it.
     pub member: Member,
+
+    /// Whether the runs of the submission are the ranks of one job. They then start together, each on another node, reach each other, and have
+    /// one outcome. The hat's `run.maxNodes` limits their number.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub multi_node: bool,
 
     /// Runs of the same wearer that have to succeed first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -66,12 +77,12 @@ pub struct Member {
     #[schemars(length(max = 32), regex(pattern = ID))]
     pub id: String,
 
-    /// The value of `HATRACK_ARRAY_INDEX`. Absent if the submission is no array, or if all of its runs are meant.
+    /// The value of `HATRACK_ARRAY_INDEX`, or the rank. Absent if the submission is no array, or if all of its runs are meant.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(max = MAX_INDEX))]
     pub index: Option<u32>,
 
-    /// Number of runs in the array.
+    /// Number of runs in the array, or of ranks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = MAX_ARRAY))]
     pub count: Option<u32>,

@@ -137,7 +137,7 @@ impl<'a> Meaning<'a> {
         };
         // Names and order of the requests do not matter, nor whether one is split in two.
         let count = |all: &Requirements, like: &DeviceRequest| -> i64 {
-            let DeviceRequest { name: _, count: _, class, selectors } = like;
+            let DeviceRequest { name: _, count: _, class, selectors, share: _ } = like;
             let alike = all.devices.iter().filter(|one| one.class == *class && are_same(&one.selectors, selectors));
             alike.map(|one| one.count.unwrap_or(1)).sum()
         };
@@ -152,6 +152,7 @@ impl<'a> Meaning<'a> {
             [
                 (!are_same(node, &others.node)).then_some("other expressions for the node"),
                 requests.iter().chain(&others.devices).any(is_changed).then_some("other selectors"),
+                (own.share() != others.share()).then_some("another share of each card"),
             ]
         });
         found.into_iter().flatten().flatten()
@@ -163,7 +164,7 @@ fn or(value: Option<impl ToString>, absent: &str) -> String {
 }
 
 /// The order counts: a short name of an image is completed by the first pattern that fits, and builds choose their size by its position.
-fn details_of_runs(run: &RunLimits) -> [(&'static str, String); 15] {
+fn details_of_runs(run: &RunLimits) -> [(&'static str, String); 16] {
     let RunLimits {
         images,
         sizes,
@@ -179,6 +180,7 @@ fn details_of_runs(run: &RunLimits) -> [(&'static str, String); 15] {
         datasets,
         cache,
         max_files: _,
+        max_nodes,
     } = run;
     let set = |names: &[String]| {
         or(
@@ -206,6 +208,7 @@ fn details_of_runs(run: &RunLimits) -> [(&'static str, String); 15] {
         ("data sets", set(&datasets.iter().map(dataset).collect::<Vec<_>>())),
         ("cache", or(cache.map(|cache| format!("{cache:?}")), NONE)),
         ("files of at most", hatrack_api::quantity::from_bytes(run.files_limit()).0),
+        ("machines for a job", max_nodes.unwrap_or(1).to_string()),
     ]
 }
 

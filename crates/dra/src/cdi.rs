@@ -134,7 +134,7 @@ fn variables(hat: &HatFile) -> Vec<String> {
     let devices: Vec<Device> = hat.devices.iter().map(as_seen).collect();
 
     let variables = environment::of(worn, &devices).into_iter().filter(|(name, _)| !name.ends_with("_VISIBLE_DEVICES"));
-    variables.map(|(name, value)| format!("{name}={value}")).collect()
+    variables.chain(environment::of_share(hat.share)).map(|(name, value)| format!("{name}={value}")).collect()
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use std::{fs, io};
 
 use hatrack_api::cluster_node::Device;
 use hatrack_api::hat_binding::Phase;
+use hatrack_api::share::Share;
 use hatrack_service::file::{self, MAX_SIZE};
 use serde::Deserialize;
 
@@ -18,6 +19,8 @@ pub struct HatFile {
     /// Absent if the binding is no run. False while its units start or a device is missing.
     pub may_run: Option<bool>,
     pub devices: Vec<Device>,
+    /// Absent if the wearer has the devices alone.
+    pub share: Option<Share>,
 }
 
 impl HatFile {

@@ -7,6 +7,7 @@ use std::{fs, io};
 
 use hatrack_api::cluster_node::is_label;
 use hatrack_api::run::UNREGISTERED;
+use hatrack_api::share::Share;
 use hatrack_service::file::{self, MAX_SIZE};
 use serde::{Deserialize, Serialize};
 
@@ -18,6 +19,8 @@ pub struct Hold {
     pub file: PathBuf,
     /// Names of the devices.
     pub devices: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub share: Option<Share>,
 }
 
 pub struct Holds {

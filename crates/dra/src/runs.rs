@@ -12,6 +12,7 @@ use std::time::Duration;
 use anyhow::Context;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use hatrack_api::share::can_hold;
 use hatrack_service::error::refusal;
 use hatrack_service::log::FailureLog;
 use tokio::sync::Notify;
@@ -87,20 +88,35 @@ impl Runs {
         };
         anyhow::ensure!(!self.stopping().contains(binding), NOT_ACTIVE);
         let names = |hat: &HatFile| hat.devices.iter().map(|device| device.name.clone()).collect::<Vec<_>>();
-        let devices = names(&read()?);
-        for (other, hold) in self.holds.all().context("failed to list the holds")? {
-            if let Some(device) = hold.devices.iter().find(|device| other != binding && devices.contains(device)) {
-                anyhow::bail!("the container of the binding {other} still has {device}");
-            }
-        }
-        let hold = Hold { file: file.clone(), devices };
+        let wanted = read()?;
+        self.check_holders(&wanted)?;
+
+        let hold = Hold { file: file.clone(), devices: names(&wanted), share: wanted.share };
         self.holds.take(binding, &hold).context("failed to write the hold")?;
         self.new_hold.notify_one();
         let hat = read()?;
-        anyhow::ensure!(names(&hat) == hold.devices, "the devices of the hat have changed");
+        anyhow::ensure!(names(&hat) == hold.devices && hat.share == hold.share, "the devices of the hat have changed");
         let ids = self.cdi.write(&hat)?;
         tracing::info!(hat = hat.hat, binding, devices = hold.devices.join(" "), "a run gets its devices");
         Ok(ids)
+    }
+
+    /// Fails if other containers have a device of the hat, unless all have shares that fit into it.
+    fn check_holders(&self, hat: &HatFile) -> anyhow::Result<()> {
+        let holds = self.holds.all().context("failed to list the holds")?;
+
+        for device in &hat.devices {
+            let others =
+                holds.iter().filter(|(other, hold)| *other != hat.binding && hold.devices.contains(&device.name));
+            let shares: Vec<_> = others.clone().map(|(_, hold)| hold.share).chain([hat.share]).collect();
+
+            if let Some((other, _)) =
+                others.min_by_key(|(_, hold)| hold.share.is_some()).filter(|_| !can_hold(device.memory(), &shares))
+            {
+                anyhow::bail!("the container of the binding {other} still has {}", device.name);
+            }
+        }
+        Ok(())
     }
 
     /// Lets no further container of a run be created. Its hold stays until the hat ends: the kubelet can let go of a pod that still runs.
@@ -236,6 +252,25 @@ mod tests {
         assert_eq!(runs.admit("v").unwrap_err().to_string(), "the container of the binding u still has gpu-0");
         runs.stopping().insert("u".to_owned());
         assert!(runs.admit("u").is_err());
+    }
+
+    #[test]
+    fn runs_share_a_card_while_their_shares_fit() {
+        let (folder, runs) = machine();
+        let mut card = gpu("gpu-0", &json!({"uuid": {"string": "GPU-a"}}));
+        card["capacity"] = json!({"memory": {"value": "24"}});
+        let admit = |binding, bytes: Option<u8>| {
+            let share = bytes.map(|bytes| json!({"bytes": bytes, "thousandths": 1}));
+            wear(&folder, binding, &json!({"devices": [card], "share": share}));
+            runs.admit(binding).is_ok()
+        };
+
+        assert!(admit("u", Some(8)) && admit("v", Some(12)));
+        assert!(!admit("w", Some(5)) && !admit("w", None));
+        assert!(admit("w", Some(4)));
+
+        let spec = fs::read_to_string(folder.path().join("cdi/society.zeta.io-run-v.json")).unwrap();
+        assert!(spec.contains("HATRACK_SHARE_BYTES=12"), "{spec}");
     }
 
     #[tokio::test]

@@ -22,6 +22,8 @@ pub mod folder {
     pub const CONTROL: &str = "/.hatrack/control";
     /// What the store tells all runs of the wearer. Read-only.
     pub const NOTICES: &str = "/.hatrack/notices";
+    /// What the controller tells a rank of a multi-node job. Read-only.
+    pub const JOB: &str = "/.hatrack/job";
     /// The home of a user that has none in the image.
     pub const HOME: &str = "/.hatrack/home";
     /// The cache, if the hat has one. It has a shared lock while the command runs.
@@ -34,6 +36,8 @@ pub mod file {
     pub const LOG: &str = "log";
     /// In [`CONTROL`](super::folder::CONTROL): stops the command. It has the name of an [`Ending`](super::Ending).
     pub const STOP: &str = "stop";
+    /// In [`JOB`](super::folder::JOB): the addresses of all ranks, separated by spaces. It is empty until all are ready to start.
+    pub const ADDRESSES: &str = "addresses";
     /// In [`NOTICES`](super::folder::NOTICES): the wearer has used up its share of the disk.
     pub const SHARE_USED: &str = "share-used";
 }
@@ -50,6 +54,8 @@ pub struct Options {
     pub stop_seconds: Option<u64>,
     /// Whether it has a terminal. Nothing is recorded then.
     pub terminal: bool,
+    /// Whether it is a rank of a job, and starts only together with the others.
+    pub is_rank: bool,
 }
 
 impl Options {
@@ -57,8 +63,9 @@ impl Options {
         let stop_at = self.stop_at.map(|time| format!("--stop-at={time}"));
         let stop_seconds = self.stop_seconds.map(|seconds| format!("--stop-seconds={seconds}"));
         let terminal = self.terminal.then(|| "--terminal".to_owned());
+        let rank = self.is_rank.then(|| "--rank".to_owned());
 
-        [stop_at, stop_seconds, terminal].into_iter().flatten().collect()
+        [stop_at, stop_seconds, terminal, rank].into_iter().flatten().collect()
     }
 
     /// Ignores what it does not know, because nodes and controller are upgraded one after the other.
@@ -68,6 +75,7 @@ impl Options {
             match argument.as_ref().split_once('=') {
                 Some(("--stop-at", time)) => options.stop_at = time.parse().ok(),
                 Some(("--stop-seconds", seconds)) => options.stop_seconds = seconds.parse().ok(),
+                None if argument.as_ref() == "--rank" => options.is_rank = true,
                 _ => options.terminal |= argument.as_ref() == "--terminal",
             }
         }
@@ -131,7 +139,9 @@ mod tests {
 
     #[test]
     fn options_are_read_back_beside_unknown_ones() {
-        for options in [Options::default(), Options { stop_at: Some(7), stop_seconds: Some(8), terminal: true }] {
+        for options in
+            [Options::default(), Options { stop_at: Some(7), stop_seconds: Some(8), terminal: true, is_rank: true }]
+        {
             let arguments = options.arguments().into_iter().chain(["--later=1".to_owned()]);
             assert_eq!(Options::parse(arguments), options);
         }

@@ -54,6 +54,8 @@ pub struct Report {
     pub code: i32,
     /// Bytes of output that could not be written to the log.
     pub lost: u64,
+    /// When the command has ended, in milliseconds since 1970. The seconds of Kubernetes do not tell which rank of a job was the first.
+    pub at: Option<i64>,
     /// Why the command could not start.
     pub detail: String,
 }
@@ -67,6 +69,7 @@ impl Report {
             ending: Ending::named(words.next()?)?,
             code: words.next()?.parse().ok()?,
             lost: words.next()?.parse().ok()?,
+            at: words.next().and_then(|word| word.parse().ok()),
             detail: detail.to_owned(),
         })
     }
@@ -84,7 +87,9 @@ impl Report {
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{PROGRAM} {} {} {}\n{}", self.ending.name(), self.code, self.lost, self.detail)
+        let at = self.at.map(|at| format!(" {at}")).unwrap_or_default();
+
+        write!(f, "{PROGRAM} {} {} {}{at}\n{}", self.ending.name(), self.code, self.lost, self.detail)
     }
 }
 
@@ -95,12 +100,16 @@ mod tests {
     #[test]
     fn a_report_is_read_back_and_a_stopped_command_has_not_succeeded() {
         for ending in Ending::ALL {
-            let report = Report { ending, code: 0, lost: 7, detail: "two\nlines".to_owned() };
+            let report = Report { ending, code: 0, lost: 7, at: Some(8), detail: "two\nlines".to_owned() };
 
             assert_eq!(report.exit_code() == 0, ending == Ending::Exited);
             assert_eq!(Report::parse(&report.to_string()), Some(report));
         }
-        assert_eq!(Report { ending: Ending::Signalled, code: 1, lost: 0, detail: String::new() }.exit_code(), 143);
+        assert_eq!(
+            Report { ending: Ending::Signalled, code: 1, lost: 0, at: None, detail: String::new() }.exit_code(),
+            143
+        );
+        assert_eq!(Report::parse("hatrack-entrypoint Exited 0 0\n").unwrap().at, None);
         assert_eq!(Report::parse("failed to create the container\n"), None);
     }
 }

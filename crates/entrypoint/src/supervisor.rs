@@ -28,7 +28,7 @@ const PERIOD: u8 = 100;
 const NOT_STARTED: i32 = 128;
 
 pub fn run(options: Options, words: &[OsString]) -> Report {
-    let not_started = |ending, detail| Report { ending, code: NOT_STARTED, lost: 0, detail };
+    let not_started = |ending, detail| Report { ending, code: NOT_STARTED, lost: 0, at: None, detail };
 
     if Path::new(folder::NOTICES).join(file::SHARE_USED).exists() {
         return not_started(Ending::ShareUsed, String::new());
@@ -37,10 +37,34 @@ pub fn run(options: Options, words: &[OsString]) -> Report {
         return not_started(Ending::DiskFull, String::new());
     }
 
-    supervise(options, words).unwrap_or_else(|reason| not_started(Ending::NotStarted, reason))
+    let ranks = match options.is_rank.then(|| await_ranks(options)).transpose() {
+        Ok(ranks) => ranks,
+        Err(ending) => return not_started(ending, "it could not wait for the other ranks".to_owned()),
+    };
+    supervise(options, words, ranks.as_deref()).unwrap_or_else(|reason| not_started(Ending::NotStarted, reason))
 }
 
-fn supervise(options: Options, words: &[OsString]) -> Result<Report, String> {
+/// Returns the addresses of all ranks once each is ready to start, or why this one has to end before that. Its term limits the wait.
+fn await_ranks(options: Options) -> Result<String, Ending> {
+    let signals = listen().map_err(|_| Ending::NotStarted)?;
+
+    loop {
+        if is_signalled(&signals) {
+            return Err(Ending::Signalled);
+        }
+        if let Some(ending) = asked_ending(options) {
+            return Err(ending);
+        }
+
+        let addresses = fs::read_to_string(Path::new(folder::JOB).join(file::ADDRESSES)).unwrap_or_default();
+        if !addresses.is_empty() {
+            return SigSet::all().thread_unblock().map(|()| addresses).map_err(|_| Ending::NotStarted);
+        }
+        _ = poll(&mut [PollFd::new(signals.as_fd(), PollFlags::POLLIN)], PERIOD);
+    }
+}
+
+fn supervise(options: Options, words: &[OsString], ranks: Option<&str>) -> Result<Report, String> {
     // They tell the store that the folders are in use.
     let _running = File::open(folder::OUT).inspect(|folder| _ = folder.lock());
     let _cache = File::open(folder::CACHE).inspect(|folder| _ = folder.lock_shared());
@@ -51,19 +75,21 @@ fn supervise(options: Options, words: &[OsString]) -> Result<Report, String> {
     // The command would inherit blocked signals, and the thread has to.
     let program = words.first().cloned().unwrap_or_default();
     let (child, output) =
-        command::start(words, options.terminal).map_err(|error| format!("{}: {error}", program.display()))?;
+        command::start(words, options.terminal, ranks).map_err(|error| format!("{}: {error}", program.display()))?;
     let signals = listen().map_err(|error| format!("signals cannot be received: {error}"))?;
     let copier = output.map(|output| thread::spawn(move || log::copy(output, log, io::stdout())));
 
     let mut supervisor =
         Supervisor { options, child, signals, code: None, ending: None, kill_at: None, spares_workers: false };
     supervisor.wait();
+    let at = SystemTime::UNIX_EPOCH.elapsed().ok().and_then(|time| time.as_millis().try_into().ok());
     _ = kill(ALL, Signal::SIGKILL);
 
     Ok(Report {
         ending: supervisor.ending.unwrap_or(Ending::Exited),
         code: supervisor.code.unwrap_or(u8::MAX.into()),
         lost: copier.and_then(|copier| copier.join().ok()).unwrap_or(0),
+        at,
         detail: String::new(),
     })
 }
@@ -73,6 +99,24 @@ fn listen() -> nix::Result<SignalFd> {
 
     signals.thread_block()?;
     SignalFd::with_flags(&signals, SfdFlags::SFD_NONBLOCK | SfdFlags::SFD_CLOEXEC)
+}
+
+/// Whether SIGTERM has come from outside the container. A script's `kill 0` reaches this process too.
+fn is_signalled(signals: &SignalFd) -> bool {
+    let received = std::iter::from_fn(|| signals.read_signal().ok()?);
+
+    received.filter(|signal| signal.ssi_signo == Signal::SIGTERM as u32 && signal.ssi_pid == 0).count() > 0
+}
+
+/// The end that the store has asked for, or else that of the term.
+fn asked_ending(options: Options) -> Option<Ending> {
+    let asked = fs::read_to_string(Path::new(folder::CONTROL).join(file::STOP));
+    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
+
+    asked
+        .ok()
+        .and_then(|name| Ending::named(&name))
+        .or(options.stop_at.filter(|time| *time <= now).map(|_| Ending::Term))
 }
 
 fn is_disk_full() -> bool {
@@ -114,16 +158,9 @@ impl Supervisor {
         if self.code == Some(NOT_STARTED + Signal::SIGTERM as i32) {
             thread::sleep(Duration::from_millis(PERIOD.into()));
         }
-        if self.is_signalled() {
+        if is_signalled(&self.signals) {
             self.stop(Ending::Signalled, None);
         }
-    }
-
-    /// Whether SIGTERM has come from outside the container. A script's `kill 0` reaches this process too.
-    fn is_signalled(&self) -> bool {
-        let received = std::iter::from_fn(|| self.signals.read_signal().ok()?);
-
-        received.filter(|signal| signal.ssi_signo == Signal::SIGTERM as u32 && signal.ssi_pid == 0).count() > 0
     }
 
     /// Returns whether any process is left.
@@ -142,7 +179,7 @@ impl Supervisor {
     }
 
     fn check(&mut self) {
-        if self.is_signalled() {
+        if is_signalled(&self.signals) {
             self.stop(Ending::Signalled, None);
         }
         if is_disk_full() {
@@ -150,16 +187,11 @@ impl Supervisor {
             self.kill_at = Some(Instant::now());
         }
 
-        let asked = fs::read_to_string(Path::new(folder::CONTROL).join(file::STOP));
-        match asked.ok().and_then(|name| Ending::named(&name)) {
+        match asked_ending(self.options) {
+            Some(Ending::Term) => self.stop(Ending::Term, None),
             Some(Ending::Released) => self.stop(Ending::Released, self.options.stop_seconds.or(Some(STOP_SECONDS))),
             Some(ending) => self.stop(ending, Some(STOP_SECONDS)),
             None => {}
-        }
-
-        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
-        if self.options.stop_at.is_some_and(|time| time <= now) {
-            self.stop(Ending::Term, None);
         }
 
         if self.spares_workers && processes::terminate_abandoned_workers() {

@@ -3,11 +3,12 @@
 //! A decision tries its actions on a copy of the world, one after the other, so that two requests for one device are decided in order. It ends when
 //! no further action follows, so deciding again after the plan was carried out gives an empty plan.
 //!
-//! Each pass completes recorded transitions, fences silent nodes, ends bindings, withdraws authority and frees devices, admits requests for devices
+//! Each pass completes recorded transitions, fences silent nodes, ends bindings, completes gangs, withdraws authority and frees devices, admits requests for devices
 //! by turns, considers the other requests by age, gives authority, and updates statuses. It processes only the items in the work queue. Items that an action adds are processed in the same
 //! pass if their step is still ahead, else in the next.
 
 mod endings;
+mod gangs;
 mod health;
 mod heartbeat;
 mod nodes;
@@ -33,11 +34,12 @@ use jiff::Timestamp;
 pub use self::endings::decide_endings;
 use self::renewal::Renewal;
 use crate::action::{Action, Plan};
+use crate::gangs::Gang;
 use crate::lifecycle::{Cause, complete};
 use crate::moment::Moment;
 use crate::objects::status_of;
 use crate::placement::demand::Demand;
-use crate::placement::{Placement, place};
+use crate::placement::{Placement, place, place_gang};
 use crate::probation::Verdicts;
 use crate::record::{record, throttled_name};
 use crate::request::{Limits, Request};
@@ -109,6 +111,35 @@ pub(crate) struct Admission {
     /// What a run takes of its node.
     pub resources: Option<Resources>,
     pub previous: Option<PreviousWearer>,
+    /// The other ranks of its job, which are admitted with it.
+    pub ranks: Vec<(Id, Placement)>,
+}
+
+impl Admission {
+    fn new(world: &World, hat: &Hat, binding: &HatBinding, found: Places) -> Self {
+        let was_worn = status_of(binding).bound_at.is_some();
+        let previous = succession::predecessor(world, &binding.spec.hat, hat).filter(|_| !was_worn);
+        let cause = match &previous {
+            _ if was_worn => Cause::Moved,
+            Some(_) => Cause::Succeeded,
+            None => Cause::Admitted,
+        };
+
+        Self { cause, placement: found.own, resources: found.resources, previous, ranks: found.ranks }
+    }
+
+    /// The places of all that it admits.
+    fn placements(&self) -> impl Iterator<Item = &Placement> {
+        self.placement.iter().chain(self.ranks.iter().map(|(_, placement)| placement))
+    }
+}
+
+/// The place of a request if it needs one, those of the other ranks of its job, and what a run takes at each.
+#[derive(Default)]
+struct Places {
+    own: Option<Placement>,
+    ranks: Vec<(Id, Placement)>,
+    resources: Option<Resources>,
 }
 
 /// Checks all rules and places the request.
@@ -133,30 +164,28 @@ fn assess(world: &World, id: &Id, binding: &HatBinding, now: Moment) -> Result<A
     };
     let request = Request { world, id, binding, hat, policy, now: now.wall };
     admit(rules, &request)?;
-    let (placement, resources) = match find_place(world, id, binding, now) {
-        Err(held) if !rules.has(held.rule) => (None, None),
+    let found = match find_place(world, id, binding, now) {
+        Err(held) if !rules.has(held.rule) => Places::default(),
         found => found?,
     };
-    let previous = succession::predecessor(world, name, hat).filter(|_| !request.was_worn());
-    let cause = match &previous {
-        _ if request.was_worn() => Cause::Moved,
-        Some(_) => Cause::Succeeded,
-        None => Cause::Admitted,
-    };
-    Ok(Admission { cause, placement, resources, previous })
+    Ok(Admission::new(world, hat, binding, found))
 }
 
-/// The place of a request if it needs one, and what its run takes there.
-fn find_place(
-    world: &World,
-    id: &Id,
-    binding: &HatBinding,
-    now: Moment,
-) -> Result<(Option<Placement>, Option<Resources>), Held> {
+fn find_place(world: &World, id: &Id, binding: &HatBinding, now: Moment) -> Result<Places, Held> {
     let unschedulable = |reason: String| Held::new(Rule::Unschedulable, reason);
-    let Some(demand) = Demand::of(world, id, binding, now).map_err(unschedulable)? else { return Ok((None, None)) };
+    let Some(demand) = Demand::of(world, id, binding, now).map_err(unschedulable)? else {
+        return Ok(Places::default());
+    };
+    let resources = demand.resources();
 
-    Ok((Some(place(world, &demand).map_err(unschedulable)?), demand.resources()))
+    let Some(gang) = Gang::of(world, binding) else {
+        return Ok(Places { own: Some(place(world, &demand).map_err(unschedulable)?), ranks: vec![], resources });
+    };
+    gangs::others_are_eligible(world, &gang, id, now.wall)?;
+
+    let mut ranks = place_gang(world, &demand, &gang).map_err(unschedulable)?;
+    let own = ranks.iter().position(|(rank, _)| rank == id).map(|position| ranks.remove(position).1);
+    Ok(Places { own, ranks, resources })
 }
 
 /// The policy and the hat of a request, which holds it if one is missing.
@@ -287,6 +316,9 @@ impl Decision {
         if self.is_deleted(id) {
             self.make_due_transitions(id);
         }
+
+        // Before any renewal or admission can take the room of its other ranks.
+        self.complete_gang(id);
     }
 
     fn update_phase(&mut self, id: &Id) {
@@ -450,7 +482,23 @@ impl Decision {
         }
     }
 
-    fn admit(&mut self, id: &Id, binding: Arc<HatBinding>, admission: Admission) {
+    fn admit(&mut self, id: &Id, binding: Arc<HatBinding>, mut admission: Admission) {
+        let ranks = std::mem::take(&mut admission.ranks);
+        let resources = admission.resources;
+        self.put_on(id, binding, admission);
+
+        for (id, placement) in ranks {
+            let Some(binding) = self.live(&id) else { continue };
+            let Some(hat) = self.world.hat(&binding.spec.hat) else { continue };
+
+            let found = Places { own: Some(placement), ranks: vec![], resources };
+            let admission = Admission::new(&self.world, hat, &binding, found);
+            self.put_on(&id, binding, admission);
+        }
+        self.answers_left = self.answers_left.saturating_sub(1);
+    }
+
+    fn put_on(&mut self, id: &Id, binding: Arc<HatBinding>, admission: Admission) {
         let hat = &binding.spec.hat;
         let message = match &admission.placement {
             Some(placement) => format!("{hat} is worn on node {}", placement.node),
@@ -458,7 +506,6 @@ impl Decision {
         };
 
         self.make_transition(id, binding, admission.cause, &message, Some(admission));
-        self.answers_left -= 1;
     }
 
     /// Records that a rule holds a request, once for each rule between two transitions, and writes the reason to its status.

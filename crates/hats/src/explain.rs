@@ -247,7 +247,7 @@ impl std::fmt::Display for Unschedulable {
 }
 
 /// Counts equal reasons, the most frequent first.
-fn summary(misfits: &[Misfit]) -> String {
+pub(crate) fn summary(misfits: &[Misfit]) -> String {
     let mut kinds: BTreeMap<String, (usize, &Misfit)> = BTreeMap::new();
     for misfit in misfits {
         kinds.entry(misfit.of(1)).or_insert((0, misfit)).0 += 1;

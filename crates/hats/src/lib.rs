@@ -15,6 +15,7 @@ pub mod conflicts;
 mod cooldown;
 pub mod decide;
 pub mod explain;
+mod gangs;
 pub mod graph;
 pub mod health;
 pub mod lapses;

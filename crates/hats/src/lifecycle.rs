@@ -71,7 +71,7 @@ pub enum Cause {
     ///
     /// Remedy: none. It starts no cooldown.
     Withdrawn,
-    /// The node was silent for its grace and was fenced.
+    /// The node was silent for its grace and was fenced, or another rank of a multi-node job has no node.
     ///
     /// Remedy: none: the binding is a request again, and gets another node if one fits.
     NodeLost,
@@ -196,6 +196,7 @@ pub fn complete(status: HatBindingStatus, number: i64, record: &HatSwapSpec) -> 
         transitions: number,
         node_name: outcome.node_name,
         devices: outcome.devices,
+        share: outcome.share,
         resources: outcome.resources,
         reservation: status.reservation.filter(|_| record.event == SwapEvent::QuorumGrant),
         bound_at: outcome.bound_at,
@@ -244,6 +245,7 @@ pub(crate) fn outcome_of(status: &HatBindingStatus) -> Outcome {
         phase: status.phase,
         node_name: status.node_name.clone(),
         devices: status.devices.clone(),
+        share: status.share,
         resources: status.resources,
         bound_at: status.bound_at.clone(),
         worn_since: status.worn_since.clone(),

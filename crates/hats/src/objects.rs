@@ -9,6 +9,7 @@ static NEW: HatBindingStatus = HatBindingStatus {
     transitions: 0,
     node_name: None,
     devices: Vec::new(),
+    share: None,
     resources: None,
     reservation: None,
     bound_at: None,

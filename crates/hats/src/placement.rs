@@ -8,8 +8,8 @@
 //! classes (of all classes, if the hat requests no device), the devices that are closest to each other, the fewest bindings on the node, and the
 //! first name. Nothing is preempted. Equal worlds give equal placements.
 //!
-//! Nodes that offer the same are grouped (`node_groups`) and checked together. Only reserved nodes, and all nodes for a hat whose expressions use
-//! identifying fields, such as names, are checked one by one.
+//! Nodes that offer the same are grouped (`node_groups`) and checked together. Only reserved nodes, and all nodes for a share, a multi-node job
+//! or a hat whose expressions use identifying fields, such as names, are checked one by one.
 //!
 //! An expression that fails on any node that might take the hat holds the request, even if another node fits. Otherwise the placement would depend on
 //! which nodes are up.
@@ -25,16 +25,21 @@ mod never;
 pub(crate) mod node_groups;
 pub(crate) mod reasons;
 mod run_demand;
+mod shares;
 mod volume;
 
 use std::sync::Arc;
+
+use hatrack_api::cluster_node::Device;
+use hatrack_api::share::Share;
 
 use self::demand::Demand;
 use self::fit::Score;
 pub use self::needs::needs;
 pub(crate) use self::needs::{device_count, term};
 use self::reasons::Question;
-use crate::explain::{Misfit, Unschedulable};
+use crate::explain::{self, Misfit, Unschedulable};
+use crate::gangs::Gang;
 use crate::moment::Moment;
 use crate::objects::status_of;
 use crate::types::Rule;
@@ -68,6 +73,54 @@ pub(crate) fn place(world: &World, demand: &Demand<'_>) -> Result<Placement, Str
 
     let placed = place_on_best(world, demand).map_err(|failure| failure.to_string())?;
     placed.ok_or_else(|| summary(world, demand))
+}
+
+/// Places the waiting ranks of a job, each on another node, or says why too few fit.
+pub(crate) fn place_gang(world: &World, demand: &Demand<'_>, gang: &Gang<'_>) -> Result<Vec<(Id, Placement)>, String> {
+    let nodes = demand.nodes(world).filter(|(name, _)| !gang.is_worn_on(name));
+    let is_stopping = |node: &NodeView| gang.waiting.iter().any(|(id, _)| node.lists(id));
+    let (placements, misfits) = rank_nodes(world, demand, nodes, is_stopping).map_err(|failure| failure.to_string())?;
+
+    let wanted = gang.waiting.len();
+    if placements.len() >= wanted {
+        return Ok(gang.waiting.iter().map(|(id, _)| (*id).clone()).zip(placements).collect());
+    }
+
+    let all = placements.len() + misfits.len();
+    let others = if misfits.is_empty() { String::new() } else { format!(": {}", explain::summary(&misfits)) };
+    Err(format!("{}/{all} nodes, and the job needs {wanted}{others}", placements.len()))
+}
+
+/// Checks nodes one by one. Returns the places on those that fit, the best first, and why the others do not.
+fn rank_nodes<'a>(
+    world: &World,
+    demand: &Demand<'_>,
+    nodes: impl Iterator<Item = (&'a str, &'a NodeView)>,
+    is_stopping: impl Fn(&NodeView) -> bool,
+) -> Result<(Vec<Placement>, Vec<Misfit>), Unschedulable> {
+    let mut offers = vec![];
+    let mut misfits = vec![];
+
+    for (name, node) in nodes {
+        match if is_stopping(node) { Err(Misfit::Stopping) } else { backfill::check(world, demand, node) } {
+            Ok(offer) => offers.push((offer.score, node.bindings().len(), name, offer.devices)),
+            Err(Misfit::Fails { expression, error }) => {
+                return Err(Unschedulable::Expression { expression, node: name.to_owned(), error });
+            }
+            Err(misfit) => misfits.push(misfit),
+        }
+    }
+
+    offers.sort();
+    Ok((offers.into_iter().map(|(.., name, devices)| Placement { node: name.to_owned(), devices }).collect(), misfits))
+}
+
+/// What a wearer of a hat has of the cards of its place, unless it has them alone.
+pub(crate) fn share(world: &World, hat: &str, placement: &Placement) -> Option<Share> {
+    let bytes = world.requirements_of(hat)?.share()?;
+    let cards = world.node(&placement.node)?.devices().iter().filter(|device| placement.devices.contains(&device.name));
+
+    Some(Share::of(bytes, cards.filter_map(Device::memory)))
 }
 
 /// Why no node fits a request: `0/5 nodes: 4 have no gpu, 1 is cordoned`.
@@ -110,7 +163,11 @@ fn place_on(world: &World, demand: &Demand<'_>, name: &str) -> Result<Placement,
 }
 
 fn place_on_best(world: &World, demand: &Demand<'_>) -> Result<Option<Placement>, Unschedulable> {
-    let others = world.reservations().filter(|(id, ..)| *id != demand.id);
+    if demand.requirements.share().is_some() {
+        return Ok(rank_nodes(world, demand, demand.nodes(world), |_| false)?.0.into_iter().next());
+    }
+
+    let others = world.reservations_beside(demand.id);
     let reserved: Vec<&str> = others.map(|(.., reservation)| reservation.node_name.as_str()).collect();
     let is_open =
         |name: &&str| !reserved.contains(name) && world.node(name).is_some_and(|node| demand.is_open(world, node));
@@ -230,14 +287,8 @@ pub fn per_node(world: &World, uid: &str, now: Moment) -> Option<Vec<NodeFit>> {
 pub fn never(world: &World, uid: &str, now: Moment) -> Option<String> {
     let id = Id::from(uid);
     let binding = world.bound(&id)?;
-    let hat = &world.hat(&binding.spec.hat)?.spec;
-
-    let wanted = device_count(hat, &binding.spec);
-    let cap = hat.throttles.as_ref().and_then(|throttles| throttles.max_devices_per_wearer);
-    if let Some(most) = cap.filter(|most| usize::try_from(*most).is_ok_and(|most| most < wanted)) {
-        return Some(format!(
-            "the request needs {wanted} devices, and the hat allows a wearer {most} (maxDevicesPerWearer)"
-        ));
+    if let Some(reason) = never::exceeded_limit(world, world.hat(&binding.spec.hat)?, binding) {
+        return Some(reason);
     }
 
     match Demand::of(world, &id, binding, now) {

@@ -7,6 +7,7 @@ use hatrack_api::hat::SuccessionPolicy;
 use kube::ResourceExt;
 
 use crate::conflicts::conflict;
+use crate::gangs::starting_with;
 use crate::placement::device_count;
 use crate::request::Request;
 use crate::succession;
@@ -25,8 +26,7 @@ pub(crate) fn all_stay_eligible(request: &Request<'_>) -> Result<(), Held> {
         return Ok(());
     }
 
-    let others = request.world.reservations().filter(|(id, ..)| *id != request.id);
-    let others: Vec<&HatBinding> = others.map(|(_, other, _)| other).collect();
+    let others: Vec<&HatBinding> = request.world.reservations_beside(request.id).map(|(_, other, _)| other).collect();
     let held = others.iter().find_map(|other| {
         let (rule, reason) = rule_against(request, other, &others)?;
         Some(Held::new(rule, format!("{} has a reservation, and {reason}", other.name_any())))
@@ -45,8 +45,9 @@ fn rule_against(request: &Request<'_>, reserved: &HatBinding, all: &[&HatBinding
     }
 
     let of_hat = || all.iter().copied().filter(|other| other.spec.hat == *name);
-    let wearers = world.other_wearers(name, request.id) + of_hat().count();
-    let wanted = of_hat().filter(|other| is_own(other)).chain([request.binding]);
+    let starting = starting_with(world, request.binding);
+    let wearers = world.other_wearers(name, request.id) + of_hat().count() + starting - 1;
+    let wanted = of_hat().filter(|other| is_own(other)).chain(std::iter::repeat_n(request.binding, starting));
     let wanted: usize = wanted.map(|binding| device_count(&request.hat.spec, &binding.spec)).sum();
     let devices = world.holding(request.wearer(), name).devices + wanted;
 

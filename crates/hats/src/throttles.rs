@@ -8,6 +8,7 @@ use hatrack_api::HatPolicySpec;
 use hatrack_api::batch::waits_for_runs;
 use hatrack_api::hat_policy::throttle as default;
 
+use crate::gangs::starting_with;
 use crate::objects::{created, status_of};
 use crate::placement::device_count;
 pub use crate::request::Limits;
@@ -124,7 +125,7 @@ fn max_devices(request: &Request<'_>) -> Result<(), Held> {
     let Some(most) = request.max_devices() else { return Ok(()) };
     let (hat, wearer) = (&request.binding.spec.hat, request.wearer());
     let held = request.world.holding(wearer, hat).devices;
-    let wanted = device_count(&request.hat.spec, &request.binding.spec);
+    let wanted = device_count(&request.hat.spec, &request.binding.spec) * starting_with(request.world, request.binding);
     if held + wanted <= most {
         return Ok(());
     }
@@ -136,9 +137,11 @@ fn max_devices(request: &Request<'_>) -> Result<(), Held> {
 fn max_wearers(request: &Request<'_>) -> Result<(), Held> {
     let Some(most) = request.hat.spec.max_wearers else { return Ok(()) };
     let worn = request.world.other_wearers(&request.binding.spec.hat, request.id);
-    let count = i64::try_from(worn).unwrap_or(i64::MAX);
-    if count < most {
+    let wanted = starting_with(request.world, request.binding);
+    if i64::try_from(worn + wanted).is_ok_and(|all| all <= most) {
         return Ok(());
     }
-    Err(Held::new(Rule::MaxWearers, format!("{} has {count} of {most} wearers", request.binding.spec.hat)))
+
+    let of_job = if wanted > 1 { format!(", and the job counts as {wanted}") } else { String::new() };
+    Err(Held::new(Rule::MaxWearers, format!("{} has {worn} of {most} wearers{of_job}", request.binding.spec.hat)))
 }

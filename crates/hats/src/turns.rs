@@ -1,14 +1,14 @@
 //! The order in which wearers get devices under fair sharing.
 //!
 //! The wearer that holds the fewest devices of a class goes first. Of those that hold equally many, it is the one whose last admission is the
-//! longest ago, which makes them alternate on a single card. A wearer's own requests go by age.
+//! longest ago, which makes them alternate on a single card. A wearer's own requests go by age. A share counts as its part of the card.
 //!
 //! The order follows from bindings and records alone, so an operator that has just started finds the same.
 
 use hatrack_api::cluster_node::DeviceClass;
 use hatrack_api::hat::SuccessionPolicy;
 use hatrack_api::hat_policy::throttle as default;
-use hatrack_api::{Hat, HatBinding, HatSwap};
+use hatrack_api::{Hat, HatBinding, HatSwap, share};
 use jiff::Timestamp;
 
 use crate::lifecycle::is_an_admission;
@@ -16,7 +16,7 @@ use crate::moment::seconds_after;
 use crate::objects::status_of;
 use crate::succession;
 use crate::types::SharingRule;
-use crate::world::{Holding, QueueKey, World};
+use crate::world::{QueueKey, World};
 
 /// Seconds without an admission after which a wearer's services no longer count against a request. Otherwise their owner could wait for ever.
 const PATIENCE: i64 = 8 * 3600;
@@ -48,9 +48,9 @@ impl Class {
         }
     }
 
-    /// How much of this class a holding is.
-    pub fn amount(self, holding: Holding) -> usize {
-        if self == Self::Cores { holding.bindings } else { holding.devices }
+    /// How much of this class some bindings have, with so many thousandths of devices.
+    pub fn amount(self, bindings: usize, thousandths: usize) -> usize {
+        if self == Self::Cores { bindings } else { thousandths }
     }
 }
 
@@ -104,7 +104,7 @@ fn held_in(world: &World, wearer: &str, class: Class, counts: impl Fn(&Hat) -> b
     let is_counted = |hat: &Hat| Class::of_hat(hat) == Some(class) && counts(hat);
     let holdings = world.worn_by(wearer).filter(|(hat, _)| world.hat(hat).is_some_and(is_counted));
 
-    holdings.map(|(_, holding)| class.amount(holding)).sum()
+    holdings.map(|(_, holding)| class.amount(holding.bindings, holding.thousandths)).sum()
 }
 
 /// How much the wearer of a binding holds of its class.
@@ -117,8 +117,8 @@ pub(crate) fn held_by_wearer_of(world: &World, binding: &HatBinding) -> usize {
 /// Whether a request goes before the renewal of a worn binding: it is for the same hat, or its wearer holds no more than the other would without
 /// the renewal.
 pub(crate) fn goes_before_renewal(world: &World, request: &HatBinding, worn: &HatBinding) -> bool {
-    let own = Holding { bindings: 1, devices: status_of(worn).devices.len() };
-    let own = Class::of(world, worn).map_or(0, |class| class.amount(own));
+    let own = share::thousandths(status_of(worn).devices.len(), status_of(worn).share);
+    let own = Class::of(world, worn).map_or(0, |class| class.amount(1, own));
 
     request.spec.hat == worn.spec.hat
         || held_by_wearer_of(world, request) <= held_by_wearer_of(world, worn).saturating_sub(own)

@@ -152,7 +152,7 @@ pub enum Rule {
     ///
     /// Remedy: none: it holds no request, but limits a wearer.
     Term,
-    /// A device has one holder until the agent reports that it has stopped.
+    /// A device has one holder, or shares that fit into its memory, until the agent reports that it has stopped.
     ///
     /// Remedy: stop the units of the previous wearer. A request that waits for the device is `Unschedulable`.
     Exclusive,
@@ -227,6 +227,10 @@ pub enum SharingRule {
     Pods,
     /// A run goes to a node that can mount its volume.
     Volumes,
+    /// The shares of a card fit into its memory.
+    Shares,
+    /// A multi-node job that is partly admitted is completed or undone first.
+    Gangs,
 }
 
 impl SharingRule {

@@ -34,7 +34,7 @@ use std::time::Duration;
 use hatrack_api::hat::VolumeStatus;
 use hatrack_api::hat_binding::{HatBinding, HatBindingStatus, Reservation};
 use hatrack_api::hat_policy::{Sharing, WearerVerdict};
-use hatrack_api::{Hat, HatPolicy, HatSwap};
+use hatrack_api::{Hat, HatPolicy, HatSwap, rank};
 use imbl::{OrdMap, OrdSet, Vector};
 use jiff::Timestamp;
 
@@ -96,6 +96,8 @@ pub struct World {
     pub(crate) live_of_wearer: LiveBindings,
     /// Bindings with verdicts, by wearer.
     judged: SmallMultimap<Id>,
+    /// The ranks of multi-node jobs that have not ended, by job.
+    ranks: SmallMultimap<Id>,
     /// The wearers of each hat that is worn.
     pub(crate) wearers: OrdMap<Name, HatWearers>,
     pub(crate) node_index: NodeIndex,
@@ -193,6 +195,17 @@ impl World {
             let binding = self.bound(id)?;
             Some((id, binding, status_of(binding).reservation.as_ref()?))
         })
+    }
+
+    /// The same without those of the binding `id`, and of the other ranks of its job.
+    pub(crate) fn reservations_beside<'a>(
+        &'a self,
+        id: &Id,
+    ) -> impl Iterator<Item = (&'a Id, &'a HatBinding, &'a Reservation)> {
+        let job = self.bound(id).and_then(rank::job_of);
+
+        self.reservations()
+            .filter(move |(other, binding, _)| *other != id && (job.is_none() || rank::job_of(binding) != job))
     }
 
     /// Where the volume of a hat can be mounted: by the last observation, else by the status of the hat.
@@ -324,6 +337,11 @@ impl World {
     /// The bindings of a wearer that have not ended, the oldest first.
     pub(crate) fn live_of(&self, wearer: &str) -> impl Iterator<Item = &Id> + use<'_> {
         self.live_of_wearer.of(wearer).map(|(_, id)| id)
+    }
+
+    /// The ranks of a job that have not ended.
+    pub(crate) fn ranks_of(&self, job: &str) -> impl Iterator<Item = &Id> + use<'_> {
+        self.ranks.get(job).into_iter().flat_map(|ids| ids.iter())
     }
 
     /// The bindings that have verdicts.

@@ -6,6 +6,7 @@
 //! | module | content |
 //! |---|---|
 //! | [`record`], [`dependency`] | how a run stands and how it has ended; whether another may follow it |
+//! | [`job`] | the one outcome of the ranks of a multi-node job |
 //! | [`names`], [`id`] | the objects and folders that all parts agree on |
 //! | [`wire`], [`path`] | requests and answers |
 //! | [`client`], [`download`] | asks a store, and copies files from it |
@@ -17,6 +18,7 @@ pub mod client;
 pub mod dependency;
 pub mod download;
 pub mod id;
+pub mod job;
 pub mod names;
 pub mod path;
 pub mod preparation;

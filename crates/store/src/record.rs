@@ -6,6 +6,7 @@ use std::fmt;
 
 use hatrack_api::batch::{Batch, Member};
 use hatrack_api::hat_binding::ServiceAccountRef;
+use hatrack_api::rank::Rank;
 use hatrack_api::run::{Files, KEEP_DAYS, Run, RunLimits, Size};
 use hatrack_api::{HatBinding, HatSpec};
 use jiff::{SignedDuration, Timestamp};
@@ -74,6 +75,9 @@ pub struct Record {
     pub account: Option<ServiceAccountRef>,
     /// Its submission. A run of `hatrack run` is one by itself, with the id of the run.
     pub member: Member,
+    /// Present if its submission is a multi-node job. Its state, exit code and cause are then those of the whole job.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rank: Option<RankStatus>,
     /// The archive that a store accepts for it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub files: Option<Files>,
@@ -118,6 +122,30 @@ pub struct Record {
     /// What its log may lack.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub log_gap: Option<String>,
+}
+
+/// How one rank of a multi-node job stands by itself.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RankStatus {
+    /// Whether its command has been told to stop in the present attempt.
+    #[serde(default)]
+    pub is_stopping: bool,
+    /// Its last end. It stays when the job is queued again, because other ranks may not have seen it yet.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub end: Option<End>,
+}
+
+/// The end of one attempt.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct End {
+    pub attempt: u32,
+    pub state: State,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub exit_code: Option<i32>,
+    pub cause: String,
+    pub at: Timestamp,
 }
 
 /// What the hat grants a run.
@@ -190,6 +218,7 @@ impl Record {
             wearer: binding.spec.wearer.spiffe_id.clone(),
             account: binding.service_account(),
             member,
+            rank: Rank::of(binding).map(|_| RankStatus::default()),
             files: run.files.clone().filter(|files| batch.is_some() && files.bytes.unsigned_abs() <= most_files),
             terminal: run.terminal,
             grant: Grant::of(hat, run),
@@ -234,12 +263,32 @@ impl Record {
 
     /// Whether the binding with this UID is its present attempt.
     pub fn is_at(&self, uid: &str) -> bool {
-        !self.state.is_ended() && self.binding.as_ref().is_some_and(|binding| binding.uid == uid)
+        let is_open = !self.state.is_ended() && !self.awaits_other_ranks();
+
+        is_open && self.binding.as_ref().is_some_and(|binding| binding.uid == uid)
     }
 
-    /// Ends the present attempt. The run is queued again if it has asked for that, and the end is not its own.
+    /// Whether it is a rank whose own part of the present attempt is over.
+    pub fn awaits_other_ranks(&self) -> bool {
+        let end = self.rank.as_ref().and_then(|rank| rank.end.as_ref());
+
+        !self.state.is_ended() && end.is_some_and(|end| end.attempt == self.attempt)
+    }
+
+    /// Ends the present attempt. A rank only notes that, until the [`job`](crate::job) has an outcome.
     pub fn end_attempt(&mut self, state: State, cause: String, at: Timestamp) {
+        let end = End { attempt: self.attempt, state, exit_code: self.exit_code, cause, at };
+
+        match &mut self.rank {
+            Some(rank) => *rank = RankStatus { is_stopping: false, end: Some(end) },
+            None => self.conclude(end),
+        }
+    }
+
+    /// Takes the outcome of the present attempt. The run is queued again if it has asked for that, and the end is not its own.
+    pub fn conclude(&mut self, End { state, exit_code, cause, at, .. }: End) {
         self.cause = Some(cause);
+        self.exit_code = exit_code;
 
         if matches!(state, State::TimedOut | State::Interrupted) && self.attempt < self.requeue {
             self.state = State::Queued;

@@ -1,14 +1,15 @@
-# A hat for training on up to two GPUs of one machine. Name your own images, then:
+# A hat for training on up to two GPUs of each of four machines. Name your own images, then:
 #
 #   hatrack person add NAME --wear trainer
 #   hatrack run trainer --devices gpu=1 --output results -- python train.py
 #   hatrack submit trainer --devices gpu=1 --requeue 8 -- python train.py
+#   hatrack submit trainer --nodes 2 -- torchrun distributed.py
 apiVersion: society.zeta.io/v1alpha1
 kind: Hat
 metadata:
   name: trainer
 spec:
-  description: Runs a training on up to two GPUs.
+  description: Runs a training on up to two GPUs of each machine.
   requirements:
     devices:
       - name: gpu
@@ -30,6 +31,7 @@ spec:
       - {name: large, cpu: 12, memory: 60Gi, disk: 200Gi}
     # A command gets SIGTERM two minutes before the term ends, to save a checkpoint.
     stopSeconds: 120
+    maxNodes: 4
     exec: true
     cache: Wearer
     # For a data set that all wearers read, create a PersistentVolumeClaim in society-runs and name it here.

@@ -39,7 +39,7 @@ use crate::removal::remove;
 const FIELD_MANAGER: &str = "hatrack-operator";
 
 /// The fields of a transition that the CRDs of a release lack.
-const NEWER_FIELDS: [&str; 2] = ["resources", "wornSince"];
+const NEWER_FIELDS: [&str; 3] = ["resources", "share", "wornSince"];
 
 /// Carries out actions.
 #[derive(Clone)]

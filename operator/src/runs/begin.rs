@@ -2,8 +2,10 @@
 
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
 
 use hatrack_api::batch::{self, Batch, Source};
+use hatrack_api::rank::Rank;
 use hatrack_api::run::{self, Kind};
 use hatrack_api::{Hat, HatBinding, HatSpec};
 use hatrack_client::Decoded;
@@ -16,20 +18,25 @@ use jiff::Timestamp;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::ResourceExt;
+use kube::runtime::controller::Action;
 use kube::runtime::reflector::{ObjectRef, Store};
 
 use super::kept::Kept;
 use super::objects::{self, Storage};
 use super::records::{self, Stored};
 use super::requests::Requests;
-use super::{access, state};
+use super::{access, ranks, state};
 use crate::api_error::ApiError;
+
+/// Time between two looks at a rank that wears its hat before the others do.
+const UNTIL_ALL_ARE_WORN: Duration = Duration::from_millis(500);
 
 pub struct Beginner {
     pub requests: Requests,
     pub helper_image: String,
     /// The records as their watch knows them.
     pub records: Store<ConfigMap>,
+    pub bindings: Store<Decoded<HatBinding>>,
     /// The last submission of each wearer for which its access was checked. An array needs that once.
     pub served: Mutex<HashMap<Id, String>>,
 }
@@ -48,16 +55,37 @@ impl From<ApiError> for Failure {
 
 impl Beginner {
     /// `cached` is the binding as the watch knows it.
-    pub async fn reconcile(&self, cached: &Decoded<HatBinding>) -> Result<(), ApiError> {
-        let Decoded::Whole(binding) = cached else { return Ok(()) };
-        let (Some(namespace), Some(uid)) = (binding.namespace(), binding.uid()) else { return Ok(()) };
-        let requests = &self.requests;
+    pub async fn reconcile(&self, cached: &Decoded<HatBinding>) -> Result<Action, ApiError> {
+        let Decoded::Whole(binding) = cached else { return Ok(Action::await_change()) };
+        let is_due = is_due(binding, self.requests.kind);
+        let may_begin = is_due && self.has_all_ranks(binding);
 
-        if self.lacks_record(binding) && !is_due(binding, requests.kind) {
-            let hat = requests.whole::<Hat>(&binding.spec.hat).await?;
+        if may_begin {
+            self.begin_once(binding).await?;
+        } else if self.lacks_record(binding) {
+            let hat = self.requests.whole::<Hat>(&binding.spec.hat).await?;
             self.record_of(binding, hat.as_ref().map(|hat| &hat.spec)).await?;
         }
-        if !is_due(binding, requests.kind) || requests.get::<Job>(&run::name_of(&uid)).await?.is_some() {
+
+        let waits = is_due
+            && !may_begin
+            && self.requests.get::<Job>(&run::name_of(&binding.uid().unwrap_or_default())).await?.is_none();
+        Ok(if waits { Action::requeue(UNTIL_ALL_ARE_WORN) } else { Action::await_change() })
+    }
+
+    fn has_all_ranks(&self, binding: &HatBinding) -> bool {
+        Rank::of(binding).is_none_or(|_| {
+            let cached = self.bindings.state();
+            let whole =
+                cached.iter().filter_map(|it| if let Decoded::Whole(binding) = &**it { Some(binding) } else { None });
+            ranks::are_all_worn(binding, whole)
+        })
+    }
+
+    async fn begin_once(&self, binding: &HatBinding) -> Result<(), ApiError> {
+        let (Some(namespace), Some(uid)) = (binding.namespace(), binding.uid()) else { return Ok(()) };
+        let requests = &self.requests;
+        if requests.get::<Job>(&run::name_of(&uid)).await?.is_some() {
             return Ok(());
         }
 

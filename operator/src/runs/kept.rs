@@ -95,7 +95,12 @@ impl Kept {
             push(&mut command["volumeMounts"], mount(&path, folder::CACHE));
         }
 
-        let index = self.record.member.index.map(|index| ("HATRACK_ARRAY_INDEX", index.to_string()));
+        let index = self
+            .record
+            .member
+            .index
+            .filter(|_| self.record.rank.is_none())
+            .map(|index| ("HATRACK_ARRAY_INDEX", index.to_string()));
         let attempt = run.batch.as_ref().map(|batch| ("HATRACK_ATTEMPT", batch.attempt.to_string()));
         let is_set = run.env.iter().any(|variable| variable.name == "XDG_CACHE_HOME");
         let cache = limits.cache.filter(|_| !is_set).map(|_| ("XDG_CACHE_HOME", folder::CACHE.to_owned()));
@@ -160,5 +165,5 @@ fn options(run: &Run, stop_seconds: Option<u32>, origin: &Origin, term: u64) -> 
     let stop_at =
         stop_seconds.map(|seconds| origin.expires_at.as_second().unsigned_abs().saturating_sub(seconds.min(term / 2)));
 
-    Options { stop_at, stop_seconds, terminal: run.terminal }
+    Options { stop_at, stop_seconds, terminal: run.terminal, is_rank: origin.membership.is_some() }
 }

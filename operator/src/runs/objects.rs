@@ -1,7 +1,9 @@
 //! The objects of a run. The wearer chooses nothing in them but what `spec.run` has.
 
+use hatrack_api::cluster_node::DeviceClass;
 use hatrack_api::environment::{self, Worn};
 use hatrack_api::hat_binding::ServiceAccountRef;
+use hatrack_api::rank::Rank;
 use hatrack_api::run::{self, CLAIMED, DRIVER, Run, RunLimits, STOP_SECONDS, Size, WORK, annotation, container};
 use hatrack_api::{HAT_LABEL, HatBinding, HatPolicy, HatSpec};
 use hatrack_store::id::Id;
@@ -15,6 +17,7 @@ use serde_json::{Value, json};
 use super::container::{literal, pull_policy, push, selector};
 use super::kept::Kept;
 use super::owner::owned_by;
+use super::ranks::{self, Membership};
 use super::{phones_pod, runner};
 
 /// Keeps a Job while its binding exists, which would otherwise get a second.
@@ -66,6 +69,9 @@ pub struct Origin {
     /// Whether its files come from a store.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_submitted: bool,
+    /// Its multi-node job, if it is a rank of one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub membership: Option<Membership>,
 }
 
 impl Origin {
@@ -118,6 +124,7 @@ pub fn job(
         record,
         executes: limits.exec,
         is_submitted: run.batch.is_some(),
+        membership: Membership::of(binding),
     };
 
     let end = origin.expires_at.to_string();
@@ -131,8 +138,7 @@ pub fn job(
     };
     let term = (expires_at.0.as_second() - bound_at.0.as_second()).max(1);
     let labels = json!({run::LABEL: origin.uid, HAT_LABEL: spec.hat});
-    let mut template =
-        json!({"metadata": {"labels": labels}, "spec": pod(run, size, &environment::of(worn, []), term)});
+    let mut template = json!({"metadata": {"labels": labels}, "spec": pod(run, size, worn, term)});
     let mut annotations = json!({ORIGIN: json!(origin).to_string()});
 
     add_secrets(&mut template["spec"], run, limits, &origin.wearer);
@@ -142,6 +148,10 @@ pub fn job(
         annotations[annotation::KEPT] = json!(kept.record.id);
     } else {
         add_own_work(&mut template["spec"], run, helper_image);
+    }
+
+    if let Some(membership) = &origin.membership {
+        membership.adapt(&mut template);
     }
 
     let pod = &mut template["spec"];
@@ -173,30 +183,36 @@ pub fn job(
 }
 
 /// A pod with only the command, which stays its first container.
-fn pod(run: &Run, size: &Size, of_hat: &[(&str, String)], term: i64) -> Value {
+fn pod(run: &Run, size: &Size, worn: Worn<'_>, term: i64) -> Value {
     let mut amounts = json!({"cpu": size.cpu, "memory": size.memory});
     if let Some(disk) = &size.disk {
         amounts["ephemeral-storage"] = json!(disk);
     }
 
+    // torchrun starts a process for each GPU of a rank.
+    let rank = Rank::of_run(run);
+    let gpus = worn.devices.iter().filter(|name| rank.is_some() && name.starts_with(DeviceClass::Gpu.as_str()));
+    let processes = i64::try_from(gpus.count()).unwrap_or(1).max(1);
+
     // Without a terminal, Python would show its output only at the end. Numeric libraries would start a thread for each core of the node.
-    let threads = (size.resources().millicores / 1000).max(1).to_string();
-    let defaults = [("PYTHONUNBUFFERED", "1"), ("OMP_NUM_THREADS", &threads)].into_iter();
+    let threads = (size.resources().millicores / 1000 / processes).max(1);
+    let defaults = [("PYTHONUNBUFFERED", "1".to_owned()), ("OMP_NUM_THREADS", threads.to_string())].into_iter();
+    let defaults = defaults.chain(rank.into_iter().flat_map(|rank| ranks::variables(rank, processes)));
     let is_set = |name: &str| run.env.iter().any(|it| it.name == name) || run.secrets.iter().any(|it| it == name);
 
     // Images for CUDA ask NVIDIA's runtime for all GPUs.
     let variables = defaults
         .filter(|(name, _)| !is_set(name))
-        .chain(run.env.iter().map(|variable| (&*variable.name, &*variable.value)))
-        .chain(of_hat.iter().map(|(name, value)| (*name, &**value)))
-        .chain([("NVIDIA_VISIBLE_DEVICES", "void")]);
+        .chain(run.env.iter().map(|variable| (&*variable.name, variable.value.clone())))
+        .chain(environment::of(worn, []))
+        .chain([("NVIDIA_VISIBLE_DEVICES", "void".to_owned())]);
 
     let command = json!({
         "name": container::COMMAND,
         "image": run.image,
         "imagePullPolicy": pull_policy(&run.image),
         "command": run.command.iter().map(|word| literal(word)).collect::<Value>(),
-        "env": variables.map(|(name, value)| json!({"name": name, "value": literal(value)})).collect::<Value>(),
+        "env": variables.map(|(name, value)| json!({"name": name, "value": literal(&value)})).collect::<Value>(),
         "stdin": run.terminal,
         "tty": run.terminal,
         "resources": {"requests": amounts, "limits": amounts},

@@ -11,12 +11,13 @@ use kube::ResourceExt;
 use super::state;
 
 /// The state that each beginning of a cause leads to. All others are failures.
-const STATES: [(&str, State); 12] = [
+const STATES: [(&str, State); 13] = [
     (state::TERM_ENDED, State::TimedOut),
     (state::TAKEN_OFF, State::Cancelled),
     (state::REVOKED, State::Cancelled),
     (state::PROBATION, State::Cancelled),
     (state::JOB_DELETED, State::Cancelled),
+    (state::STOPPED, State::Cancelled),
     (state::LOST, State::Interrupted),
     (state::EVICTED, State::Interrupted),
     (state::POD_ENDED, State::Interrupted),
@@ -39,6 +40,13 @@ pub fn advance(record: &mut Record, job: &Job, pod: Option<&Pod>) {
             record.state = State::Starting;
             record.cause = job.annotations().get(annotation::WAITS).cloned();
         }
+    }
+}
+
+/// Notes that a command is saving its work. The other ranks of a job should do so at the same time.
+pub fn begin_to_stop(record: &mut Record) {
+    if let Some(rank) = &mut record.rank {
+        rank.is_stopping = true;
     }
 }
 
@@ -67,7 +75,8 @@ pub fn complete(record: &mut Record, job: &Job, pod: Option<&Pod>, cause: &str, 
     let end = started.and_then(state::end_of_command);
     let report = started.and_then(state::report);
     let ended_at = end.and_then(|end| end.finished_at.as_ref()).map(|time| time.0).filter(|time| time.as_second() > 0);
-    let ended_at = ended_at.unwrap_or(now);
+    let exact = report.as_ref().and_then(|report| Timestamp::from_millisecond(report.at?).ok());
+    let ended_at = exact.filter(|_| record.rank.is_some()).or(ended_at).unwrap_or(now);
 
     record.exit_code =
         report.as_ref().map(|report| report.code).or(end.map(|end| end.exit_code)).or(state::code_in_job(job));
@@ -125,7 +134,7 @@ mod tests {
     #[test]
     fn a_late_controller_finds_what_has_happened() {
         let pod = |ending, code| {
-            let report = Report { ending, code, lost: 0, detail: String::new() };
+            let report = Report { ending, code, lost: 0, at: None, detail: String::new() };
             let end = json!({"exitCode": report.exit_code(), "message": report.to_string()});
             let status = json!({"name": "command", "containerID": "a", "state": {"terminated": end}});
             let metadata = json!({"deletionTimestamp": "2026-01-02T00:00:00Z"});

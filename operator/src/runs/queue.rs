@@ -1,4 +1,5 @@
-//! Looks after the runs that have no Job: lets the next attempt or a run with `--after` go, and ends the record of one that never starts.
+//! Looks after the runs that have no Job: lets the next attempt or a run with `--after` go, and ends the record of one that never starts. It also
+//! gives the ranks of a multi-node job their common end.
 //!
 //! It goes through all records and bindings whenever one has changed. A write depends on the version that was seen, and an absence is confirmed
 //! by the API server, so a watch that lags causes no harm.
@@ -16,6 +17,7 @@ use hatrack_client::Decoded;
 use hatrack_service::log::chain;
 use hatrack_store::dependency::{Verdict, verdict};
 use hatrack_store::id::Id;
+use hatrack_store::job::{self, Step};
 use hatrack_store::names::{NAMESPACE, OWNER_LABEL, RECORD_LABEL};
 use hatrack_store::record::{self, Attempt, Record, State};
 use jiff::Timestamp;
@@ -23,13 +25,14 @@ use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::api::ListParams;
 use kube::runtime::reflector::Store;
+use kube::{Resource, ResourceExt};
 use serde_json::json;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::records::Stored;
 use super::requests::Requests;
-use super::{CONCURRENCY, RETRY, access, state};
+use super::{CONCURRENCY, RETRY, access, ranks, state};
 use crate::api_error::{ApiError, Reason};
 
 /// The least and the most time between two rounds.
@@ -126,6 +129,7 @@ struct Round<'a> {
     by_uid: HashMap<&'a str, &'a HatBinding>,
     /// The bindings of each submission, by the index in its array.
     submitted: HashMap<Submission<'a>, HashMap<Option<u32>, Vec<&'a HatBinding>>>,
+    recorded: HashMap<Submission<'a>, Vec<&'a Record>>,
     verdicts: HashMap<(&'a str, &'a Member), Verdict>,
     /// The runs whose files one that waits begins with, by wearer and id.
     sources: HashSet<(&'a str, &'a str)>,
@@ -149,6 +153,7 @@ impl<'a> Round<'a> {
             requests,
             by_uid: HashMap::new(),
             submitted: HashMap::new(),
+            recorded,
             verdicts: HashMap::new(),
             sources: HashSet::new(),
             awaited: HashSet::new(),
@@ -169,7 +174,7 @@ impl<'a> Round<'a> {
                 round.awaited.extend(batch::awaited(binding).iter().map(|awaited| (wearer, awaited.id.as_str())));
             }
             for awaited in &batch.after {
-                let found = recorded.get(&(wearer, awaited.id.as_str())).into_iter().flatten().copied();
+                let found = round.recorded.get(&(wearer, awaited.id.as_str())).into_iter().flatten().copied();
                 round.verdicts.entry((wearer, awaited)).or_insert_with(|| verdict(awaited, found));
             }
         }
@@ -198,6 +203,13 @@ impl<'a> Round<'a> {
             return self.keep_or_forget(stored).await;
         }
 
+        match self.step_of_rank(record) {
+            Step::Conclude(end) => return stored.clone().change(self.requests, |record| record.conclude(end)).await,
+            Step::Stop => return self.stop_rank(stored).await,
+            Step::Wait if record.awaits_other_ranks() => return Ok(()),
+            Step::Wait => {}
+        }
+
         let Some(attempt) = &record.binding else {
             let is_next =
                 |binding: &&HatBinding| Batch::of(binding).is_some_and(|batch| batch.attempt == record.attempt);
@@ -212,6 +224,34 @@ impl<'a> Round<'a> {
             Some(_) => Ok(()),
             None => self.end_unless_begun(stored, attempt).await,
         }
+    }
+
+    fn step_of_rank(&self, record: &'a Record) -> Step {
+        let submitted = self.recorded.get(&(record.wearer.as_str(), record.member.id.as_str()));
+        let Some(submitted) = submitted.filter(|_| record.rank.is_some()) else { return Step::Wait };
+
+        let is_rank =
+            |other: &&Record| other.rank.is_some() && other.hat == record.hat && other.namespace == record.namespace;
+        job::next_step(record, &submitted.iter().copied().filter(is_rank).collect::<Vec<_>>())
+    }
+
+    /// Ends a rank because another has not succeeded. One that has a Job gets the time to save its work.
+    async fn stop_rank(&self, stored: &Stored) -> Result<(), ApiError> {
+        let requests = self.requests;
+
+        if let Some(attempt) = &stored.record.binding {
+            match requests.get::<Job>(&run::name_of(&attempt.uid)).await? {
+                Some(job) if job.annotations().contains_key(ranks::STOP) => return Ok(()),
+                Some(job) => return requests.annotate(&job, json!({ranks::STOP: "true"})).await.map(drop),
+                None => {}
+            }
+
+            let binding = requests.binding(&stored.record.namespace, &attempt.name, &attempt.uid).await?;
+            if let Some(Decoded::Whole(binding)) = binding.filter(|it| it.meta().deletion_timestamp.is_none()) {
+                requests.delete(&binding).await?;
+            }
+        }
+        self.end(stored, State::Cancelled, state::with_other_rank(None)).await
     }
 
     /// The files and the outcome of an ended run stay while another one needs them.

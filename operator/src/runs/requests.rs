@@ -111,6 +111,13 @@ impl Requests {
         with_timeout(self.timeout, self.api().patch(&name, &params, &Patch::Merge(fields))).await
     }
 
+    /// Adds annotations that do not depend on the version that was read.
+    pub async fn annotate<K: Namespaced>(&self, object: &K, annotations: Value) -> Result<K, ApiError> {
+        let patch = Patch::Merge(json!({"metadata": {"uid": object.uid(), "annotations": annotations}}));
+
+        with_timeout(self.timeout, self.api().patch(&object.name_any(), &PatchParams::default(), &patch)).await
+    }
+
     pub async fn set_status<K: Namespaced>(&self, object: &K, status: Value) -> Result<K, ApiError> {
         let (name, patch) = (object.name_any(), Patch::Merge(json!({"status": status})));
         with_timeout(self.timeout, self.api().patch_status(&name, &PatchParams::default(), &patch)).await

@@ -2,6 +2,7 @@
 
 use hatrack_api::hat_binding::Phase;
 use hatrack_api::health::{self, Reason};
+use hatrack_api::rank::ANOTHER_RANK;
 use hatrack_api::run::{COMMAND_ENDED, OUT_OF_MEMORY, RAN_OUT_OF_MEMORY, annotation, container};
 use hatrack_api::{HatBinding, HatSwapSpec, build, run_phones};
 use hatrack_entrypoint::{Ending, Report};
@@ -24,6 +25,7 @@ pub const EVICTED: &str = "its pod was evicted";
 pub const POD_ENDED: &str = "Kubernetes has ended its pod";
 pub const RESTARTED: &str = "its machine has restarted";
 pub const SIGNALLED_BY_MACHINE: &str = "the command was ended by signal 15, which its machine has sent";
+pub const STOPPED: &str = "it was stopped";
 pub const PHONE_LOST: &str = "the command has lost the connection to a phone";
 
 /// How long after a command the container `phones` may take to end.
@@ -131,6 +133,23 @@ pub fn own_end(job: &Job, pod: Option<&Pod>, expires_at: Timestamp, binding: Opt
         },
         |report| report.ending != Ending::Signalled,
     );
+    is_own.then(|| of_command(pod, end, binding))
+}
+
+/// The cause of a rank that is stopped because another has not succeeded. If its own machine is silent, that is why the other has failed.
+pub fn with_other_rank(binding: Option<&HatBinding>) -> String {
+    match trouble(binding).filter(|trouble| trouble.reason == Reason::NodeSilent.as_str()) {
+        Some(trouble) => format!("{LOST}: {}", trouble.message),
+        None => format!("{STOPPED} with {ANOTHER_RANK}"),
+    }
+}
+
+/// The cause of such a rank if its command had ended before the signal. A kubelet can report that later than another does.
+pub fn before_other_rank(pod: &Pod, binding: Option<&HatBinding>) -> Option<String> {
+    let end = end_of_command(pod).filter(|_| was_created(pod, container::COMMAND))?;
+    let has_restarted = end.reason.as_deref() == Some("Unknown");
+    let is_own = report(pod).map_or(lacked_memory(pod) || has_restarted, |report| report.ending != Ending::Signalled);
+
     is_own.then(|| of_command(pod, end, binding))
 }
 

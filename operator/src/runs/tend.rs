@@ -7,6 +7,7 @@
 use std::time::Duration;
 
 use hatrack_api::hat_binding::Phase;
+use hatrack_api::rank::ANOTHER_RANK;
 use hatrack_api::run::{self, Kind, annotation};
 use hatrack_api::{HatBinding, HatPolicy, HatSwap, SYSTEM_NAMESPACE, hat_policy};
 use hatrack_client::Decoded;
@@ -16,6 +17,7 @@ use hatrack_store::record::Record;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{Event, Pod};
+use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::rbac::v1::{Role, RoleBinding};
 use k8s_openapi::api::resource::v1::ResourceClaim;
 use kube::ResourceExt;
@@ -25,7 +27,7 @@ use serde_json::{Value, json};
 use super::objects::{self, FINALIZER, Origin};
 use super::records::{self, Stored};
 use super::requests::Requests;
-use super::{outcome, peaks, phones, state};
+use super::{outcome, peaks, phones, ranks, state};
 use crate::api_error::ApiError;
 
 /// Annotation of a Job with the time at which its cause was written.
@@ -86,7 +88,9 @@ impl Run<'_> {
         if self.note(annotation::CAUSE).is_none() {
             let own = state::own_end(&self.job, self.pod.as_ref(), self.origin.expires_at, self.binding.as_ref());
             let has_ended_by_itself = own.is_some();
-            let Some(cause) = own.or_else(|| lost.clone()).or_else(|| self.other_end()) else {
+            let Some(cause) =
+                own.or_else(|| lost.clone()).or_else(|| self.other_end()).or_else(|| self.end_with_other_rank())
+            else {
                 return Box::pin(self.go_on()).await;
             };
 
@@ -121,6 +125,9 @@ impl Run<'_> {
         // A command that is being drained keeps its hat while it saves its work.
         let stopped_by = after(self.stop_time());
         if self.origin.record.is_some() && self.now < stopped_by && self.pod.as_ref().is_some_and(state::is_working) {
+            if self.origin.membership.is_some() {
+                self.change_record(outcome::begin_to_stop).await?;
+            }
             if lost.is_some() {
                 self.delete_binding().await?;
             }
@@ -128,6 +135,9 @@ impl Run<'_> {
         }
 
         let cause = self.note(annotation::CAUSE).unwrap_or_default();
+        let followed = self.pod.as_ref().filter(|_| cause.contains(ANOTHER_RANK));
+        let own = followed.and_then(|pod| state::before_other_rank(pod, self.binding.as_ref()));
+        let cause = own.as_deref().unwrap_or(cause);
         self.change_record(|record| outcome::complete(record, &self.job, self.pod.as_ref(), cause, ended_at)).await?;
         if is_fetched {
             return Ok(self.until(after(FETCH).min(self.origin.expires_at)));
@@ -247,6 +257,10 @@ impl Run<'_> {
         })
     }
 
+    fn end_with_other_rank(&self) -> Option<String> {
+        self.note(ranks::STOP).map(|_| state::with_other_rank(self.binding.as_ref()))
+    }
+
     async fn go_on(mut self) -> Result<Duration, ApiError> {
         let mut refusal = None;
         if self.is_suspended() && self.pod.is_none() {
@@ -261,6 +275,11 @@ impl Run<'_> {
             let start =
                 pod.status.as_ref().and_then(|status| status.start_time.as_ref()).map_or(self.now, |time| time.0);
             self.lower_deadline(pod, self.origin.expires_at.as_second() - start.as_second()).await?;
+
+            if let Some(waits) = self.start_with_other_ranks(pod).await? {
+                self.note_wait(Some(waits)).await?;
+                return Ok(WHILE_STARTING);
+            }
             self.change_record(|record| outcome::advance(record, &self.job, Some(pod))).await?;
             return Ok(self.until(self.origin.expires_at));
         }
@@ -270,11 +289,30 @@ impl Run<'_> {
             None => self.last_event().await?,
             known => known,
         };
+        self.note_wait(waits).await?;
+        Ok(WHILE_STARTING)
+    }
+
+    /// Writes into Job and record that the command has not begun, and why if that is known.
+    async fn note_wait(&mut self, waits: Option<String>) -> Result<(), ApiError> {
         if let Some(waits) = waits.map(|why| short(&why)).filter(|why| self.note(annotation::WAITS) != Some(why)) {
             self.annotate(json!({annotation::WAITS: waits})).await?;
         }
-        self.change_record(|record| outcome::advance(record, &self.job, self.pod.as_ref())).await?;
-        Ok(WHILE_STARTING)
+
+        let pod = self.pod.as_ref().filter(|_| self.origin.membership.is_none());
+        self.change_record(|record| outcome::advance(record, &self.job, pod)).await
+    }
+
+    /// Lets the command of a rank begin once all ranks can. Returns what it still waits for.
+    async fn start_with_other_ranks(&self, pod: &Pod) -> Result<Option<String>, ApiError> {
+        let Some(membership) = self.origin.membership.as_ref().filter(|_| !ranks::has_begun(pod)) else {
+            return Ok(None);
+        };
+
+        match membership.start_signal(&self.requests.list(&membership.pods()).await?) {
+            Ok(signal) => self.requests.annotate(pod, signal).await.map(|_| None),
+            Err(waits) => Ok(Some(waits)),
+        }
     }
 
     /// Tells the container that fetches the files where the stores are now.
@@ -294,6 +332,9 @@ impl Run<'_> {
             && let Some(waits) = Box::pin(phones::open(self.requests, &self.job, binding, node)).await?
         {
             return Ok(Some(waits));
+        }
+        if let Some(membership) = &self.origin.membership {
+            self.requests.ensure::<NetworkPolicy>(&self.job.name_any(), membership.policy(&self.job)).await?;
         }
         if let Some(node) = &self.origin.node {
             let claim: ResourceClaim = self.requests.ensure(&self.job.name_any(), objects::claim(&self.job)).await?;

@@ -23,7 +23,8 @@ pub(crate) fn measure(table: &mut Table) -> Result<()> {
     measure_sweep(table)?;
 
     if let Some(path) = std::env::var_os("HATRACK_TRACE") {
-        return measure_trace(table, Path::new(&path));
+        measure_trace(table, Path::new(&path))?;
+        return measure_jobs(table, Path::new(&path));
     }
     table.beside("waiting times in a trace", "not measured".to_owned(), "HATRACK_TRACE names no file".to_owned());
     Ok(())
@@ -91,7 +92,7 @@ fn uid(number: usize) -> String {
 }
 
 fn measure_trace(table: &mut Table, path: &Path) -> Result<()> {
-    let slices = trace::slices(path)?;
+    let slices = trace::slices(path, trace::GPUS_PER_MACHINE)?;
     let under = |policy| trace::replay(&slices, |jobs| trace::decided(jobs, &policy));
 
     let fair = under(json!({}))?;
@@ -115,5 +116,38 @@ fn measure_trace(table: &mut Table, path: &Path) -> Result<()> {
 
     let missed = f64::from(u32::try_from(fair.missed_promises)?);
     table.at_most("promised start times that are missed", 0.0, missed, "", format!("{} were promised", fair.promises));
+    Ok(())
+}
+
+/// The same trace with jobs on up to four machines.
+fn measure_jobs(table: &mut Table, path: &Path) -> Result<()> {
+    let slices = trace::slices(path, 4 * trace::GPUS_PER_MACHINE)?;
+    let fair = trace::replay(&slices, |jobs| trace::decided(jobs, &json!({})))?;
+    let fifo = trace::replay(&slices, |jobs| Ok(trace::first_in_first_out(jobs)))?;
+
+    let beside = format!("{:.1} % beside {:.1} %", 100.0 * fair.utilisation, 100.0 * fifo.utilisation);
+    table.at_least(
+        "GPUs in use with jobs of up to 16, beside FIFO",
+        100.0,
+        100.0 * fair.utilisation / fifo.utilisation,
+        "%",
+        beside,
+    );
+
+    let waits = |it: &Figures| format!("{:.0}, {:.0} and {:.0} min", it.wait_of_light, it.wait_of_all, it.wait_of_wide);
+    table.beside(
+        "their mean wait: light users, all, four GPUs or more",
+        waits(&fair),
+        format!("FIFO: {}", waits(&fifo)),
+    );
+
+    let missed = f64::from(u32::try_from(fair.missed_promises)?);
+    table.at_most(
+        "their promised start times that are missed",
+        0.0,
+        missed,
+        "",
+        format!("{} were promised", fair.promises),
+    );
     Ok(())
 }

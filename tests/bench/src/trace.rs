@@ -13,7 +13,7 @@ pub(crate) use self::fifo::first_in_first_out;
 pub(crate) use self::hats::decided;
 
 const MACHINES: usize = 5;
-const GPUS_PER_MACHINE: u32 = 4;
+pub(crate) const GPUS_PER_MACHINE: u32 = 4;
 const GPUS: f64 = 20.0;
 
 /// Seconds. Shorter jobs are dropped.
@@ -33,6 +33,16 @@ pub(crate) struct Job {
     pub duration: u32,
     pub gpus: u32,
     pub team: String,
+}
+
+impl Job {
+    fn nodes(&self) -> u32 {
+        self.gpus.div_ceil(GPUS_PER_MACHINE)
+    }
+
+    fn gpus_per_node(&self) -> u32 {
+        self.gpus / self.nodes()
+    }
 }
 
 /// What a scheduler has made of a slice.
@@ -55,8 +65,9 @@ pub(crate) struct Figures {
     pub missed_promises: usize,
 }
 
-/// Reads lines of `timestamp,duration,num_gpus,gpu_time,cluster` below a heading, and takes slices that are spread evenly over them.
-pub(crate) fn slices(path: &Path) -> Result<Vec<Vec<Job>>> {
+/// Reads lines of `timestamp,duration,num_gpus,gpu_time,cluster` below a heading, and takes slices that are spread evenly over them. Jobs
+/// are cut to the `widest` number of GPUs, and get equally many on each of their machines.
+pub(crate) fn slices(path: &Path, widest: u32) -> Result<Vec<Vec<Job>>> {
     let text = std::fs::read_to_string(path).with_context(|| format!("failed to read {}", path.display()))?;
     let lines = (1..).zip(text.lines()).skip(1).filter(|(_, line)| !line.trim().is_empty());
     let jobs = lines.map(|(number, line)| job(line).with_context(|| format!("line {number} of {}", path.display())));
@@ -64,6 +75,10 @@ pub(crate) fn slices(path: &Path) -> Result<Vec<Vec<Job>>> {
     let mut jobs: Vec<Job> = jobs.collect::<Result<_>>()?;
     jobs.retain(|job| job.duration >= SHORTEST && job.gpus > 0);
     jobs.sort_by_key(|job| job.arrives);
+    for job in &mut jobs {
+        job.gpus = job.gpus.min(widest);
+        job.gpus = job.gpus_per_node() * job.nodes();
+    }
 
     let count = (jobs.len() / JOBS_PER_SLICE).min(SLICES);
     ensure!(count > 0, "{} has fewer than {JOBS_PER_SLICE} jobs of at least {SHORTEST} s", path.display());
@@ -81,7 +96,7 @@ fn job(line: &str) -> Result<Job> {
     Ok(Job {
         arrives: time.parse::<DateTime>()?.duration_since(DateTime::ZERO).as_secs(),
         duration: seconds.try_into().unwrap_or(TERM).min(TERM),
-        gpus: gpus.parse::<u32>().context("the number of GPUs is no number")?.min(GPUS_PER_MACHINE),
+        gpus: gpus.parse::<u32>().context("the number of GPUs is no number")?,
         team: team.to_owned(),
     })
 }
@@ -131,7 +146,7 @@ pub(crate) fn replay(slices: &[Vec<Job>], schedule: impl Fn(&[Job]) -> Result<Sc
         utilisations.push(work(jobs) / (GPUS * end as f64));
 
         for ((job, start), is_light) in jobs.iter().zip(&starts).zip(light(jobs)) {
-            let groups = waits.iter_mut().zip([true, is_light, job.gpus == GPUS_PER_MACHINE]);
+            let groups = waits.iter_mut().zip([true, is_light, job.gpus >= GPUS_PER_MACHINE]);
             groups.filter(|(_, is_in)| *is_in).for_each(|(waits, _)| waits.push((start - job.arrives) as f64 / 60.0));
         }
     }

@@ -13,7 +13,7 @@ use std::time::Duration;
 use hatrack_api::access;
 use hatrack_fixtures::{MachineCopy, machine_copy};
 use hatrack_testbed::{
-    Cluster, Downloads, FaultProxy, Manager, Options, PATIENCE, Program, kubectl, program, soon, unique,
+    Cluster, Downloads, FaultProxy, Manager, Node, Options, PATIENCE, Program, kubectl, program, soon, unique,
 };
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -63,6 +63,15 @@ pub struct RunCluster {
     path: OsString,
 }
 
+/// The agent and the plugin of the second node.
+pub struct Worker {
+    // Fields are dropped in this order.
+    _plugin: Program,
+    pub agent: Program,
+    pub machine: MachineCopy,
+    _systemd: Manager,
+}
+
 impl RunCluster {
     /// The node is Ready, and no hat has a warmup or a cooldown.
     pub async fn start(programs: Programs) -> Self {
@@ -70,7 +79,7 @@ impl RunCluster {
         Self::on(cluster, programs).await
     }
 
-    /// The same in a cluster that can have a second node. That gets a store, but no agent and no devices.
+    /// The same in a cluster that can have a second node. That gets a store, but no agent and no devices until [`add_worker`](Self::add_worker).
     pub async fn on(cluster: Cluster, programs: Programs) -> Self {
         let image = hatrack_image_of(&programs.cli, &programs.entrypoint, &Downloads::find().unwrap());
         cluster.import(image.unwrap()).await.unwrap();
@@ -234,10 +243,39 @@ impl RunCluster {
     }
 
     pub async fn start_plugin(&mut self) {
-        let mut command = self.cluster.command(&self.programs.plugin);
-        command.args(["--runtime=/run/containerd/containerd.sock", "--root", DEVICES, "--hats"]).arg(self.file("hats"));
         self.plugin = None;
-        self.plugin.insert(Program::start(&mut command)).says("the kubelet has registered the plugin").await;
+        self.plugin = Some(self.plugin_on(self.first_node(), "hats").await);
+    }
+
+    fn first_node(&self) -> &Node {
+        self.cluster.nodes().next().unwrap()
+    }
+
+    async fn plugin_on(&self, node: &Node, hats: &str) -> Program {
+        let mut command = node.command(&self.programs.plugin);
+        command.args(["--runtime=/run/containerd/containerd.sock", "--root", DEVICES, "--hats"]).arg(self.file(hats));
+
+        let plugin = Program::start(&mut command);
+        plugin.says("the kubelet has registered the plugin").await;
+        plugin
+    }
+
+    /// Makes the second node a machine with the devices of a fixture.
+    pub async fn add_worker(&self, fixture: &str) -> Worker {
+        let node = self.cluster.nodes().nth(1).unwrap();
+        let (role, binding) = access::node(&node.name());
+        self.apply(&json!({"apiVersion": "v1", "kind": "List", "items": [json!(role), json!(binding)]}));
+
+        let machine = machine_copy(fixture).unwrap();
+        let systemd = Manager::start().await;
+        let kubeconfig = self.cluster.kubeconfig_for(&self.cluster.node_identity(&node.name()).unwrap()).unwrap();
+        let hats = unique("hats");
+        let agent = self.agent_on(node, &machine, &systemd, &kubeconfig, &hats);
+
+        soon("the second agent", agent.ready()).await;
+        let plugin = self.plugin_on(node, &hats).await;
+        self.add_device_nodes(node);
+        Worker { _plugin: plugin, agent, machine, _systemd: systemd }
     }
 
     /// Prints what explains a failure.
@@ -278,24 +316,42 @@ impl RunCluster {
             self.cluster.kubeconfig_for(&identity).unwrap().display()
         );
         let identity = self.cluster.node_identity(Cluster::NODE).unwrap();
-        let agent = format!(
+        let kubeconfig = self.cluster.kubeconfig_via(self.agent_link.url(), &identity).unwrap();
+
+        let operator = self.daemon(&self.programs.operator, &operator);
+        let agent = self.agent_on(self.first_node(), &self.machine, &self.systemd, &kubeconfig, "hats");
+        self.daemons = vec![operator, agent];
+    }
+
+    fn agent_on(
+        &self,
+        node: &Node,
+        machine: &MachineCopy,
+        systemd: &Manager,
+        kubeconfig: &Path,
+        hats: &str,
+    ) -> Program {
+        let config = format!(
             "name = '{}'\nclass = 'gpu-worker'\nruns = true\nroot = '{}'\nstate-dir = '{}'\nlisten = '127.0.0.1:0'\n\
-             [api]\nkubeconfig = '{}'\n[lease]\nperiod = '3s'\nduration = '12s'\n[nvml]\nmode = 'off'\n[backoff]\nmax = '1s'\n\
+             [api]\nkubeconfig = '{}'\n[lease]\nperiod = '3s'\nduration = '12s'\n[nvml]\nmode = 'off'\ninterval = '2s'\n[backoff]\nmax = '1s'\n\
              [wear]\nfolder = '{}'\nholds = '{}'\nbus = '{}'\nfence-wait = '200ms'\n",
-            Cluster::NODE,
-            self.machine.path().display(),
-            self.file("state").display(),
-            self.cluster.kubeconfig_via(self.agent_link.url(), &identity).unwrap().display(),
-            self.file("hats").display(),
-            self.cluster.path("/run/hatrack/holds").display(),
-            self.systemd.bus(),
+            node.name(),
+            machine.path().display(),
+            self.file(&unique("state")).display(),
+            kubeconfig.display(),
+            self.file(hats).display(),
+            node.path("/run/hatrack/holds").display(),
+            systemd.bus(),
         );
-        let start = |program: &Path, text: &str| {
-            let file = self.file(&unique("config"));
-            fs::write(&file, text).unwrap();
-            Program::start(Command::new(program).args(["run", "--log-format", "json", "--config"]).arg(file))
-        };
-        self.daemons = vec![start(&self.programs.operator, &operator), start(&self.programs.agent, &agent)];
+
+        self.daemon(&self.programs.agent, &config)
+    }
+
+    fn daemon(&self, program: &Path, config: &str) -> Program {
+        let file = self.file(&unique("config"));
+        fs::write(&file, config).unwrap();
+
+        Program::start(Command::new(program).args(["run", "--log-format", "json", "--config"]).arg(file))
     }
 
     /// The agent's process.
@@ -306,11 +362,22 @@ impl RunCluster {
     /// Makes the device nodes, and a CDI file in the place of NVIDIA's container toolkit.
     async fn add_devices(&self) {
         soon("operator and agent", async { tokio::join!(self.daemons[0].ready(), self.agent().ready()) }).await;
-        self.admin(&format!("kubectl wait --for=condition=Ready --timeout=2m clusternode/{}", Cluster::NODE));
-        let nodes = self.admin("kubectl get clusternodes -o 'jsonpath={.items[*].status.devices[*].nodes[*]}'");
-        self.on_node(&format!("for node in {nodes}; do mkdir -p {DEVICES}${{node%/*}}; mknod -m 600 {DEVICES}$node c 1 5; done; mkdir -p /run/cdi"));
+        self.add_device_nodes(self.first_node());
+
         let device = json!({"name": GPU, "containerEdits": {"env": ["BY_TOOLKIT=yes"]}});
         let spec = json!({"cdiVersion": "0.6.0", "kind": "nvidia.com/gpu", "devices": [device]});
         fs::write(self.cluster.path("/run/cdi/nvidia.json"), spec.to_string()).unwrap();
+    }
+
+    fn add_device_nodes(&self, node: &Node) {
+        let name = node.name();
+        self.admin(&format!("kubectl wait --for=condition=Ready --timeout=2m clusternode/{name}"));
+
+        let nodes =
+            self.admin(&format!("kubectl get clusternode {name} -o 'jsonpath={{.status.devices[*].nodes[*]}}'"));
+        let line = format!(
+            "for node in {nodes}; do mkdir -p {DEVICES}${{node%/*}}; mknod -m 600 {DEVICES}$node c 1 5; done; mkdir -p /run/cdi"
+        );
+        assert!(node.command("sh").args(["-c", &line]).output().unwrap().status.success());
     }
 }

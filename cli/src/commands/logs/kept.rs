@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Context;
+use hatrack_store::job;
 use hatrack_store::record::{Record, State};
 use tokio::time::{Instant, sleep};
 
@@ -59,13 +60,30 @@ pub async fn show(
         let details = records::time(record, clock::now()).map(|time| format!(" after {time}")).unwrap_or_default();
         let exit =
             Conclusion { code: record.exit_code, details, cause: record.cause.as_deref() }.print("", false, printer);
+        name_other_ranks(record, &options.run.name, printer);
         Ok(Some(if options.follow { exit } else { Exit::Success }))
     } else if reader.has_log() {
         printer.hint("the command has not ended yet: `--follow` shows the rest");
+        name_other_ranks(record, &options.run.name, printer);
         Ok(Some(Exit::Success))
     } else {
         printer.no(&format!("{} has not started: {}", record.name, reader.why().await));
         Ok(Some(Exit::No))
+    }
+}
+
+/// Says where the logs of the other ranks of a job are, above all that of the one which has ended it.
+fn name_other_ranks(record: &Record, asked: &str, printer: &Printer) {
+    let job = &record.member.name;
+    let Some(own) = record.member.index.filter(|_| record.rank.is_some()) else { return };
+
+    match record.cause.as_deref().and_then(job::blamed_rank).filter(|blamed| *blamed != own) {
+        Some(blamed) => printer
+            .hint(&format!("this is the log of rank {own}; `hatrack logs {job}-{blamed}` shows that of rank {blamed}")),
+        None if asked == job => {
+            printer.hint(&format!("this is the log of rank {own}; `hatrack logs {job}-1` shows that of the next"));
+        }
+        None => {}
     }
 }
 

@@ -93,7 +93,7 @@ pub async fn awaited(
     Ok(awaited)
 }
 
-/// The source of each index. Of an array, each run gets that of the same index.
+/// The source of each index. Of an array, each run gets that of the same index. Of a multi-node job, all get that of rank 0.
 pub async fn sources(
     cluster: &Cluster,
     options: &Submit,
@@ -104,7 +104,7 @@ pub async fn sources(
 ) -> anyhow::Result<BTreeMap<Option<u32>, Source>> {
     let Some((name, path)) = &options.from else { return Ok(BTreeMap::new()) };
     let found = own(cluster, request, name).await?;
-    let is_array = runs::is_array_of(&found[0], name);
+    let is_array = runs::is_array_of(&found[0], name) && found[0].rank.is_none();
 
     let source = |index: &Option<u32>| {
         let record = found.iter().find(|record| !is_array || record.member.index == *index).ok_or_else(|| {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use hatrack_api::hat_binding::DeviceCount;
+use hatrack_api::rank::{self, Rank};
 use hatrack_api::{Hat, HatBindingSpec};
 use hatrack_hats::placement::needs;
 use hatrack_hats::throttles::Limits;
@@ -46,11 +47,18 @@ fn granted_counts(hat: &Hat, mut counts: Vec<DeviceCount>) -> Result<Vec<DeviceC
     let request = HatBindingSpec { hat: hat.name_any(), devices: counts, ..HatBindingSpec::default() };
     let Err(reason) = needs(&hat.spec, &request) else { return Ok(request.devices) };
     let devices = hat.spec.requirements.iter().flat_map(|requirements| &requirements.devices);
-    let most: Vec<String> = devices.map(|devices| format!("{}={}", devices.name, devices.count.unwrap_or(1))).collect();
+    let most: Vec<String> =
+        devices.clone().map(|devices| format!("{}={}", devices.name, devices.count.unwrap_or(1))).collect();
+
+    let spread = devices.filter(|_| hat.spec.run.is_some() && !hat.spec.gives_phones()).find_map(|granted| {
+        let most = granted.count.unwrap_or(1);
+        let wanted = request.devices.iter().find(|wanted| wanted.name == granted.name && wanted.count > most)?;
+        Some(format!("; {}", rank::hint(&granted.name, wanted.count.try_into().ok()?, most.try_into().ok()?)))
+    });
     let hint = if most.is_empty() {
         "leave out `--devices`".to_owned()
     } else {
-        format!("ask for at most `--devices {}`", most.join(","))
+        format!("ask for at most `--devices {}`{}", most.join(","), spread.unwrap_or_default())
     };
     Err(CommandError::refused(reason, hint))
 }
@@ -96,6 +104,7 @@ pub async fn must_be_stored(cluster: &Cluster, request: &HatRequest) -> anyhow::
         ("--devices", stored.devices != request.devices),
         ("--node", stored.node_name != request.node || (has_runner_node && stored.run != request.run)),
         ("--for", stored.term_seconds != request.term),
+        ("--nodes", stored.run.as_ref().and_then(Rank::of_run) != request.run.as_ref().and_then(Rank::of_run)),
         ("submit` and `--secret", has_new_parts && stored.run != request.run),
     ];
     let Some((option, _)) = dropped.into_iter().find(|(_, is_dropped)| *is_dropped) else { return Ok(()) };

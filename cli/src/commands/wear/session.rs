@@ -198,6 +198,7 @@ async fn reach_devices(
         devices: &status.devices,
     };
     let mut variables = environment::of(hat, &node.and_then(|node| node.devices).unwrap_or_default());
+    variables.extend(environment::of_share(status.share));
     if let Some(tunnel) = &tunnel {
         tunnel.adapt(&mut variables);
     }

@@ -40,14 +40,17 @@ pub async fn of_listed(cluster: &Cluster, listed: &[HatBinding]) -> Starts {
     spawn_blocking(move || start::of_all(&snapshot, snapshot::now(), Effort::Quick)).await.unwrap_or_default()
 }
 
-/// [`Start::Never`] for a request that is about to be made. It reads only the nodes, so that a sweep does not read its own requests again and again.
+/// [`Start::Never`] for a request that is about to be made. It reads only the nodes and the policy, so that a sweep does not read its own requests again and again.
 pub async fn never(cluster: &Cluster, hat: &Hat, request: &HatRequest) -> Option<Start> {
     let nodes = timeout(READ_TIMEOUT, cluster.list()).await.ok()?.ok()?;
+    // A service account may not be allowed to read it.
+    let policies = timeout(READ_TIMEOUT, cluster.policy()).await.ok()?.into_iter().collect();
     let mut binding = request.binding();
     binding.metadata.uid = Some(request.hat.clone());
 
     let now = snapshot::now();
-    let snapshot = Snapshot { hats: vec![hat.clone()], bindings: vec![binding], nodes, ..Snapshot::default() };
+    let snapshot =
+        Snapshot { hats: vec![hat.clone()], bindings: vec![binding], nodes, policies, ..Snapshot::default() };
     placement::never(&snapshot.world(now), &request.hat, now).map(Start::Never)
 }
 

@@ -5,6 +5,8 @@ use std::path::Path;
 use hatrack_api::cluster_node::{Attribute, Device, DeviceClass, attribute, capacity, condition};
 use hatrack_api::hat_policy::NAME;
 use hatrack_api::health::Reason;
+use hatrack_api::rank::STARTS_TOGETHER;
+use hatrack_api::share::OVERUSED;
 use hatrack_api::{Hat, HatBinding, HatPolicy, batch};
 use hatrack_hats::explain::{Lack, Misfit};
 use hatrack_hats::placement::{NodeFit, needs, never};
@@ -35,7 +37,7 @@ pub struct Advisor<'a> {
 
 impl Advisor<'_> {
     /// The remedy for a problem on the node.
-    pub fn remedy(&self, reason: Reason, node: &str) -> String {
+    pub fn remedy(&self, reason: Reason, message: &str, node: &str) -> String {
         let (name, option) = (self.name(), cluster_option(self.folder));
         match reason {
             Reason::Failed => format!(
@@ -47,6 +49,9 @@ impl Advisor<'_> {
                     self.binding.spec.hat
                 )
             }
+            Reason::Degraded if message.contains(OVERUSED) => format!(
+                "run `hatrack devices {node}{option}` to see who is on the card; each program has to stay within HATRACK_SHARE_BYTES by itself"
+            ),
             Reason::Degraded if self.continues_with_rest() => {
                 format!(
                     "run `hatrack nodes {node} -o wide{option}` to see what is wrong; the hat goes on with its other devices"
@@ -74,6 +79,12 @@ impl Advisor<'_> {
         match held.rule {
             _ if held.message.contains(" has a reservation, and ") => {
                 "wait until the request with the reservation has started, or release it".to_owned()
+            }
+            _ if held.message.starts_with(STARTS_TOGETHER) => {
+                "the job starts when no rule holds any of its ranks; `hatrack bindings` lists their requests".to_owned()
+            }
+            Rule::Unschedulable if held.message.contains("`sharing: Fair`") => {
+                self.edit_policy("set spec.sharing to Fair")
             }
             Rule::MaxBindings if held.message.contains("maxDevicesPerWearer") => {
                 format!(
@@ -254,6 +265,10 @@ impl Advisor<'_> {
         let option = cluster_option(self.folder);
         let advice = |(node, fit): &NodeFit| match fit.as_ref().err()? {
             Misfit::Cordoned => Some(format!("{node} takes hats again after `hatrack node uncordon {node}{option}`")),
+            Misfit::Unusable { reason, .. } if reason == "NoShares" => {
+                Some(format!("upgrade the agent of {node}, which is too old for shares"))
+            }
+            Misfit::Unusable { reason, .. } if reason == "UnknownMemory" => None,
             Misfit::Unusable { .. } => {
                 Some(format!("repair the devices of {node}; `hatrack devices {node}{option}` shows what is wrong"))
             }
@@ -350,11 +365,15 @@ impl Advisor<'_> {
     }
 
     fn raise(&self, limit: &str) -> String {
+        self.edit_policy(&format!("increase spec.throttles.{limit}"))
+    }
+
+    fn edit_policy(&self, change: &str) -> String {
         let place = match self.folder {
             Some(folder) => format!("in `{}`", Folder::at(folder).file_of::<HatPolicy>(None, NAME).display()),
             None => format!("with `kubectl edit hatpolicy {NAME}`"),
         };
-        format!("increase spec.throttles.{limit} {place}")
+        format!("{change} {place}")
     }
 }
 

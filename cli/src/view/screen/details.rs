@@ -101,7 +101,8 @@ fn binding_details(binding: &HatBinding, expected: Expected<'_>, now: Timestamp)
     };
     text.line(&format!("{}: {who} {verb} {}", status.phase, binding.spec.hat));
     let place = status.node_name.iter().map(|node| format!("on {node}"));
-    let devices = status.devices.iter().map(|device| format!("with {device}"));
+    let share = status.share.map(|share| format!("{} of ", share.amount())).unwrap_or_default();
+    let devices = status.devices.iter().map(|device| format!("with {share}{device}"));
     let end = bindings::term(&status, now);
     text.line(&place.chain(devices).chain(end).collect::<Vec<_>>().join(", "));
     text.styled(&bindings::why(binding, now), style::WARNING);

@@ -21,7 +21,7 @@ pub struct Device {
     /// Attributes of the device by name, for selectors. Names without a domain are defined by hatrack, names in
     /// `resource.kubernetes.io/` by DRA.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(extend("maxProperties" = 32))]
+    #[schemars(extend("maxProperties" = Device::MAX_ATTRIBUTES))]
     pub attributes: BTreeMap<String, Attribute>,
 
     /// Capacities of the device by name, for selectors.
@@ -66,6 +66,8 @@ pub enum DeviceClass {
 }
 
 impl Device {
+    const MAX_ATTRIBUTES: usize = 32;
+
     /// Whether this is a GPU in MIG mode, which is used by its instances only.
     pub fn carries_instances(&self) -> bool {
         matches!(self.attributes.get(attribute::MIG_INSTANCES), Some(Attribute::Int(number)) if *number > 0)
@@ -83,6 +85,28 @@ impl Device {
     pub fn why_no_cleanup(&self) -> Option<&'static str> {
         (self.class == DeviceClass::Phone && !self.attributes.contains_key(attribute::CLEANUP))
             .then_some(Health::NO_CLEANUP)
+    }
+
+    /// The capacity `memory` in bytes.
+    pub fn memory(&self) -> Option<u128> {
+        crate::quantity::to_whole(&self.capacity.get(capacity::MEMORY)?.value)
+    }
+
+    /// The device with the attribute [`attribute::SHARES`], if it is a card whose memory is known.
+    #[must_use]
+    pub fn offering_shares(mut self) -> Self {
+        if self.class != DeviceClass::Phone && self.memory().is_some() && self.attributes.len() < Self::MAX_ATTRIBUTES {
+            self.attributes.insert(attribute::SHARES.to_owned(), Attribute::Bool(true));
+        }
+        self
+    }
+
+    /// The reason why a hat with a `share` does not get the device.
+    pub fn why_no_shares(&self) -> Option<&'static str> {
+        match self.memory() {
+            None => Some("UnknownMemory"),
+            Some(_) => (!self.attributes.contains_key(attribute::SHARES)).then_some("NoShares"),
+        }
     }
 
     /// Whether the device is not Ready, unless that is intended.
@@ -306,6 +330,8 @@ pub mod attribute {
     pub const NO_RUNS: &str = "noRuns";
     /// True if the agent can clean the phone between two wearers.
     pub const CLEANUP: &str = "cleanup";
+    /// True if the agent lets several wearers have shares of the card.
+    pub const SHARES: &str = "shares";
     /// Number of MIG instances that a GPU carries.
     pub const MIG_INSTANCES: &str = "migInstances";
     /// Kernel driver of the device.

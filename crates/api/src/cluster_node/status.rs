@@ -13,6 +13,7 @@ use super::mesh::MeshReport;
 use crate::hat_binding::Phase;
 use crate::patterns;
 use crate::resources::Resources;
+use crate::share::Share;
 
 /// Observed state of the machine. The operator writes `hats`, `mesh`, `summary.hats` and the conditions `Ready`, `IdentityConflict` and
 /// `StartsPods`. The agent writes everything else.
@@ -338,6 +339,9 @@ pub struct HatAssignment {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(max = 63)))]
     pub devices: Vec<String>,
+    /// The part of each of these devices that the wearer has. Absent if it has them alone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub share: Option<Share>,
     /// End of the term. Absent if the term is unlimited.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<Time>,

@@ -147,7 +147,7 @@ impl Decision {
         let run = spec.run.is_some().then_some(true);
         let is_current = |hat: &&HatAssignment| {
             (&hat.name, &hat.wearer, &*hat.phase) == (&spec.hat, &spec.wearer.spiffe_id, status.phase.as_str())
-                && (&hat.devices, &hat.expires_at) == (&status.devices, &status.expires_at)
+                && (&hat.devices, hat.share, &hat.expires_at) == (&status.devices, status.share, &status.expires_at)
                 && hat.grace_seconds.is_some()
                 && (hat.tunnel_key.as_ref(), hat.run, hat.resources) == (tunnel_key, run, status.resources)
         };
@@ -160,6 +160,7 @@ impl Decision {
             wearer: spec.wearer.spiffe_id.clone(),
             phase: status.phase.as_str().to_owned(),
             devices: status.devices.clone(),
+            share: status.share,
             expires_at: status.expires_at.clone(),
             grace_seconds: known.and_then(|hat| hat.grace_seconds).or_else(|| Some(self.grace())),
             tunnel_key: tunnel_key.cloned(),

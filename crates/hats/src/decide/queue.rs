@@ -7,8 +7,10 @@ use std::sync::Arc;
 
 use hatrack_api::HatBinding;
 use hatrack_api::batch::Batch;
+use hatrack_api::rank::Rank;
 use jiff::Timestamp;
 
+use crate::gangs;
 use crate::objects::status_of;
 use crate::turns::{Class, Standing, Turn};
 use crate::world::{Id, QueueKey, World};
@@ -47,8 +49,9 @@ impl Shape {
         let (spec, status) = (&self.0.spec, status_of(&self.0));
         let run = spec.run.as_ref().map(|run| (&run.size, &run.image, run.build.is_some()));
 
-        // Nodes treat a request differently that they have worn, or are reserved for.
-        let own = self.0.metadata.uid.as_ref().filter(|_| status.bound_at.is_some() || status.reservation.is_some());
+        // Nodes treat a request differently that they have worn, or are reserved for. A rank also depends on the others of its job.
+        let is_special = status.bound_at.is_some() || status.reservation.is_some() || Rank::of(&self.0).is_some();
+        let own = self.0.metadata.uid.as_ref().filter(|_| is_special);
         (&spec.hat, &spec.devices, &spec.node_name, spec.term_seconds, spec.tunnel_key.is_some(), run, own)
     }
 }
@@ -88,8 +91,11 @@ impl Queue {
         keys.sort();
         keys.dedup();
 
-        // An array is made within a second, and starts in the order of its indexes.
+        // The first rank stands for its job.
         let mut requests: Vec<Waiting> = keys.into_iter().filter_map(|key| Waiting::of(world, key)).collect();
+        requests.retain(|request| gangs::number(&request.binding) == 0);
+
+        // An array is made within a second, and starts in the order of its indexes.
         requests.sort_by_key(|request| (request.key.0, Batch::of(&request.binding).map(|batch| batch.member.index)));
 
         let mut queue = Self { lines: vec![], heads: BinaryHeap::new(), last: None, now };

@@ -12,22 +12,25 @@
 use std::collections::HashSet;
 
 use hatrack_api::hat_binding::{HatBinding, HatBindingStatus, Reservation};
+use hatrack_api::share::WHOLE;
 use jiff::Timestamp;
 
+use super::gangs::others_are_eligible;
 use super::queue::{Queue, Waiting};
 use super::{Admission, Decision, assess, known};
 use crate::action::Action;
+use crate::gangs::{Gang, starting_with};
 use crate::objects::{created, status_of};
-use crate::placement::backfill::best_reservation;
+use crate::placement::backfill::{best_reservation, best_reservations};
 use crate::placement::demand::Demand;
-use crate::placement::{device_count, has_failing_expression};
+use crate::placement::{device_count, has_failing_expression, share};
 use crate::request::Request;
 use crate::reservations::can_be_promised;
 use crate::throttles::admit;
 use crate::turns::{Class, held_by_wearer_of};
 use crate::types::{Held, Rule, SharingRule};
 use crate::world::room::{Usage, stuck_at};
-use crate::world::{Holding, Id, QueueKey};
+use crate::world::{Id, QueueKey};
 
 /// A request that lacks only room, and that later ones are about to pass.
 pub(super) struct Passed {
@@ -35,6 +38,9 @@ pub(super) struct Passed {
     /// Whether its reservation could be the earliest of its class.
     may_be_first: bool,
 }
+
+/// The reservation of a request, or those of all ranks of its job. They have the same time.
+pub(super) struct Promise(Vec<(Id, Reservation)>);
 
 impl Decision {
     /// Requests that are not queued found no place before, and nothing has changed for them.
@@ -109,8 +115,9 @@ impl Decision {
                 .filter(|it| self.world.is_fair() && self.is_promisable(it))
                 .and_then(|it| self.reservation_for(&it));
 
-            if wanted != status_of(&binding).reservation {
-                self.set_reservation(&id, &binding, wanted);
+            match wanted {
+                Some(promise) => self.make_promise(promise),
+                None => self.set_reservation(&id, None),
             }
         }
     }
@@ -146,12 +153,21 @@ impl Decision {
 
         loop {
             let admission = assess(&self.world, request.id(), &request.binding, self.now)?;
-            let Some(placement) = admission.placement.as_ref().filter(|_| !passed.is_empty()) else {
+            if passed.is_empty() {
                 return Ok(admission);
-            };
+            }
 
-            let usage = Usage { devices: placement.devices.clone(), resources: admission.resources, ends: None };
-            if !self.reserve_for_one_of(passed, &request.binding, &placement.node, &usage) {
+            let has_reserved = admission.placements().any(|placement| {
+                let share = share(&self.world, &request.binding.spec.hat, placement);
+                let usage = Usage {
+                    devices: placement.devices.clone(),
+                    share: share.map(|share| share.bytes),
+                    resources: admission.resources,
+                    ends: None,
+                };
+                self.reserve_for_one_of(passed, &request.binding, &placement.node, &usage)
+            });
+            if !has_reserved {
                 return Ok(admission);
             }
         }
@@ -159,9 +175,9 @@ impl Decision {
 
     /// `None` if no end of a term makes room for the request.
     pub(super) fn passed(&self, request: Waiting) -> Option<Passed> {
-        let reservation = self.reservation_for(&request)?;
+        let promise = self.reservation_for(&request)?;
 
-        Some(Passed { may_be_first: self.is_first(&request, &reservation), request })
+        Some(Passed { may_be_first: self.is_first(&request, &promise), request })
     }
 
     /// Makes a reservation for the first of these requests that a binding would delay with a usage of a node. Returns whether it did.
@@ -181,8 +197,8 @@ impl Decision {
             let request = &passed[position].request;
             match self.reservation_for(request).filter(|_| self.is_promisable(request)) {
                 Some(found) if self.is_first(request, &found) || self.stays_behind(request, by) => {
-                    let Passed { request, .. } = passed.remove(position);
-                    self.set_reservation(request.id(), &request.binding, Some(found));
+                    passed.remove(position);
+                    self.make_promise(found);
                     return true;
                 }
                 Some(_) => passed[position].may_be_first = false,
@@ -206,21 +222,23 @@ impl Decision {
         all.filter(move |(binding, _)| Class::of(&self.world, binding) == Some(class))
     }
 
-    fn is_first(&self, request: &Waiting, reservation: &Reservation) -> bool {
-        self.reserved_in(request.class).all(|(_, other)| reservation.starts_by.0 < other)
+    fn is_first(&self, request: &Waiting, promise: &Promise) -> bool {
+        self.reserved_in(request.class).all(|(_, other)| promise.0.iter().all(|(_, own)| own.starts_by.0 < other))
     }
 
     /// Whether the wearer of a request, with that and all its reservations, would hold no more than the wearer of another binding does.
     fn stays_behind(&self, request: &Waiting, other: &HatBinding) -> bool {
         let world = &self.world;
+
+        // The part of a card that a share will be is not known yet.
         let amount = |binding: &HatBinding| {
             let devices = world.hat(&binding.spec.hat).map_or(0, |hat| device_count(&hat.spec, &binding.spec));
-            request.class.amount(Holding { bindings: 1, devices })
+            request.class.amount(1, devices * WHOLE)
         };
 
         let reserved = self.reserved_in(request.class).map(|(binding, _)| binding);
         let own = reserved.filter(|binding| binding.spec.wearer.spiffe_id == request.binding.spec.wearer.spiffe_id);
-        let wanted: usize = own.chain([&*request.binding]).map(amount).sum();
+        let wanted = own.map(amount).sum::<usize>() + amount(&request.binding) * starting_with(world, &request.binding);
 
         Class::of(world, other) == Some(request.class)
             && held_by_wearer_of(world, &request.binding) + wanted <= held_by_wearer_of(world, other)
@@ -235,20 +253,32 @@ impl Decision {
         world.rules.shares_by(SharingRule::Reservations)
             && can_be_promised(&request)
             && admit(world.rules, &request).is_ok()
+            && Gang::of(world, &waiting.binding)
+                .is_none_or(|gang| gang.worn.is_empty() && others_are_eligible(world, &gang, waiting.id(), now).is_ok())
     }
 
-    pub(super) fn reservation_for(&self, request: &Waiting) -> Option<Reservation> {
+    pub(super) fn reservation_for(&self, request: &Waiting) -> Option<Promise> {
         let demand = self.demand(request).filter(|demand| !has_failing_expression(&self.world, demand))?;
 
-        best_reservation(&self.world, &demand)
+        Some(Promise(match Gang::of(&self.world, &request.binding) {
+            Some(gang) => best_reservations(&self.world, &demand, &gang)?,
+            None => vec![(request.id().clone(), best_reservation(&self.world, &demand)?)],
+        }))
     }
 
     fn demand<'a>(&self, request: &'a Waiting) -> Option<Demand<'a>> {
         Demand::of(&self.world, request.id(), &request.binding, self.now).ok().flatten()
     }
 
-    fn set_reservation(&mut self, id: &Id, binding: &HatBinding, reservation: Option<Reservation>) {
-        let status = HatBindingStatus { reservation, ..status_of(binding).clone() };
+    fn make_promise(&mut self, promise: Promise) {
+        for (id, reservation) in promise.0 {
+            self.set_reservation(&id, Some(reservation));
+        }
+    }
+
+    fn set_reservation(&mut self, id: &Id, reservation: Option<Reservation>) {
+        let Some(known) = self.world.status(id).filter(|known| known.reservation != reservation) else { return };
+        let status = HatBindingStatus { reservation, ..known.clone() };
 
         self.act(Action::SetStatus { binding: id.to_string(), status: Box::new(status) });
     }

@@ -6,16 +6,18 @@ use std::sync::Arc;
 use hatrack_api::access::AUTHORIZED;
 use hatrack_api::hat_binding::{HatBinding, HatBindingStatus, Phase, condition};
 use hatrack_api::hat_swap::{BindingRef, HatSwapSpec, PreviousWearer, SwapEvent, SwapWearer};
+use hatrack_api::rank::Rank;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::{Admission, Decision};
 use crate::action::Action;
 use crate::authority::granted;
+use crate::gangs::Gang;
 use crate::lifecycle::{Cause, complete, condition_of, has_condition, next, outcome_of, set_condition};
 use crate::moment::seconds_after;
 use crate::objects::{is_finalized, status_of};
-use crate::placement::term;
+use crate::placement::{share, term};
 use crate::quorum;
 use crate::record::{record, record_name};
 use crate::request::Request;
@@ -48,6 +50,7 @@ impl Decision {
         let mut spec = self.swap_spec(id, &binding, event, cause.as_str(), message);
         self.update_place_and_times(&binding, cause, &mut status, &mut spec);
         if let Some(Admission { placement, resources, previous, .. }) = admission {
+            status.share = placement.as_ref().and_then(|placement| share(&self.world, &binding.spec.hat, placement));
             status.node_name = placement.as_ref().map(|placement| placement.node.clone());
             status.devices = placement.map(|placement| placement.devices).unwrap_or_default();
             status.resources = resources;
@@ -69,7 +72,9 @@ impl Decision {
     fn start_term(&self, binding: &HatBinding, status: &mut HatBindingStatus) {
         status.bound_at = Some(Time(self.now.wall));
         status.warmup_ends_at = Some(Time(seconds_after(self.now.wall, self.limits(binding).warmup)));
-        status.expires_at = self.end_of_term(binding).map(Time);
+
+        let of_gang = Gang::of(&self.world, binding).and_then(|gang| gang.end_of_term());
+        status.expires_at = of_gang.or_else(|| self.end_of_term(binding)).map(Time);
     }
 
     /// The end of a term that starts now; `None` if it is unlimited.
@@ -100,6 +105,7 @@ impl Decision {
         }
         status.node_name = None;
         status.devices = vec![];
+        status.share = None;
         status.resources = None;
         if status.bound_at.is_some() {
             let sticky = self.limits(binding).sticky_attribution;
@@ -107,6 +113,11 @@ impl Decision {
         }
         if status.phase.is_ended() {
             status.ended_at = Some(now.clone());
+        } else if Rank::of(binding).is_some() {
+            // A rank does not move alone. Its job asks anew, for a whole term.
+            status.bound_at = None;
+            status.warmup_ends_at = None;
+            status.expires_at = None;
         }
         let spiffe_id = binding.spec.wearer.spiffe_id.clone();
         spec.previous_wearer = Some(PreviousWearer { spiffe_id, revoked_at: Some(now) });

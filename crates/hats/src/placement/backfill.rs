@@ -9,6 +9,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::demand::{Demand, Offer, unavailable};
 use crate::explain::{Lack, Misfit};
+use crate::gangs::Gang;
 use crate::moment::Moment;
 use crate::objects::{name_of, status_of};
 use crate::request::Limits;
@@ -34,6 +35,7 @@ pub(super) fn check(world: &World, demand: &Demand<'_>, node: &NodeView) -> Resu
     let needed = other.offer(world, node, &room_at(node, at, &services, None, demand.now)).map(|offer| offer.devices);
     let needed = needed.unwrap_or_default();
     room.devices.to_mut().retain(|index| !needed.contains(&node.devices()[*index].name));
+    room.shared.to_mut().retain(|card| !needed.contains(&node.devices()[card.index].name));
 
     let spare = demand.offer(world, node, &room).ok().filter(|offer| delayed(offer).is_none());
     spare.ok_or_else(|| Lack::Reservation.into())
@@ -94,7 +96,7 @@ fn services_beside<'n>(world: &World, reserved: &Demand<'_>, node: &'n NodeView,
     staying
 }
 
-/// The requests for which a node is reserved, except `id`, each with the time from which it needs the node.
+/// The requests for which a node is reserved, except `id` and the ranks of its job, each with the time from which it needs the node.
 fn reserved_on<'a>(
     world: &'a World,
     node: &NodeView,
@@ -102,8 +104,7 @@ fn reserved_on<'a>(
     now: Moment,
 ) -> impl Iterator<Item = (Demand<'a>, Timestamp)> {
     let name = name_of(&node.node.metadata);
-    let here =
-        world.reservations().filter(move |(other, _, reservation)| *other != id && reservation.node_name == name);
+    let here = world.reservations_beside(id).filter(move |(.., reservation)| reservation.node_name == name);
 
     here.filter_map(move |(other, binding, reservation)| {
         let demand = Demand::of(world, other, binding, now).ok()??;
@@ -122,11 +123,7 @@ fn room_at(node: &NodeView, time: Timestamp, services: &[&Id], more: Option<&Usa
 /// The reservation that a request should have: the one that it has, unless another is earlier or it cannot be kept. `None` if no end of a term
 /// makes room.
 pub(crate) fn best_reservation(world: &World, demand: &Demand<'_>) -> Option<Reservation> {
-    let kept = status_of(demand.binding).reservation.as_ref().filter(|known| {
-        let latest = known.starts_by.0.max(demand.now.wall);
-        let node = world.node(&known.node_name).filter(|node| node.is_registered());
-        node.is_some_and(|node| earliest_on(world, demand, node, &[], latest).is_some())
-    });
+    let kept = status_of(demand.binding).reservation.as_ref().filter(|known| can_be_kept(world, demand, known));
 
     let mut best: Option<(Timestamp, u128, &str)> = None;
     for (name, node) in demand.nodes(world) {
@@ -136,12 +133,56 @@ pub(crate) fn best_reservation(world: &World, demand: &Demand<'_>) -> Option<Res
     }
 
     let earlier = best.filter(|(at, ..)| kept.is_none_or(|kept| *at < kept.starts_by.0));
-    let mut reservation =
-        earlier.map(|(at, _, name)| Reservation::new(name.to_owned(), Time(at))).or_else(|| kept.cloned())?;
+    let (name, at) = earlier.map(|(at, _, name)| (name, at)).or(kept.map(|it| (&*it.node_name, it.starts_by.0)))?;
+    Some(reservation(world, demand, name, at))
+}
 
+/// The same for the ranks of a job: the nodes that have room first, all from the time of the last.
+pub(crate) fn best_reservations(world: &World, demand: &Demand<'_>, gang: &Gang<'_>) -> Option<Vec<(Id, Reservation)>> {
+    let known = gang.waiting.iter().map(|(_, rank)| status_of(rank).reservation.as_ref());
+    let kept: Vec<Option<&Reservation>> = known.map(|it| it.filter(|it| can_be_kept(world, demand, it))).collect();
+    let promised = |name: &str| kept.iter().flatten().filter(|it| it.node_name == name).map(|it| it.starts_by.0).min();
+
+    let times = demand.nodes(world).filter_map(|(name, node)| {
+        let found = earliest_on(world, demand, node, &services(world, demand, node), Timestamp::MAX);
+        let at = found.as_ref().map(|(at, _)| *at).into_iter().chain(promised(name)).min()?;
+        Some((at, promised(name).is_none(), found.map(|(_, offer)| offer.score.size), name))
+    });
+    let mut times: Vec<_> = times.collect();
+    times.sort_unstable();
+    let at = times.get(kept.len().checked_sub(1)?)?.0;
+
+    // A rank keeps its node while that is in time, so that an operator which dies between two writes loses no promise.
+    let mut open: Vec<&str> = times.iter().take_while(|(time, ..)| *time <= at).map(|(.., name)| *name).collect();
+    let stay = |kept: Option<&Reservation>| {
+        let position = open.iter().position(|name| kept.is_some_and(|kept| kept.node_name == *name))?;
+        Some(open.remove(position))
+    };
+    let staying: Vec<Option<&str>> = kept.iter().copied().map(stay).collect();
+
+    let mut others = open.into_iter();
+    let nodes = staying.into_iter().map(|name| name.or_else(|| others.next()));
+    gang.waiting
+        .iter()
+        .zip(nodes)
+        .map(|((id, _), name)| Some(((*id).clone(), reservation(world, demand, name?, at))))
+        .collect()
+}
+
+/// Whether a node has room at the promised time, if its services give way.
+fn can_be_kept(world: &World, demand: &Demand<'_>, known: &Reservation) -> bool {
+    let latest = known.starts_by.0.max(demand.now.wall);
+    let node = world.node(&known.node_name).filter(|node| node.is_registered());
+
+    node.is_some_and(|node| earliest_on(world, demand, node, &[], latest).is_some())
+}
+
+fn reservation(world: &World, demand: &Demand<'_>, node: &str, at: Timestamp) -> Reservation {
     let warmup = Limits::in_world(world, world.hat(&demand.binding.spec.hat)).warmup;
+
+    let mut reservation = Reservation::new(node.to_owned(), Time(at));
     reservation.warmup_seconds = (warmup > 0).then_some(warmup);
-    Some(reservation)
+    reservation
 }
 
 /// The first time up to `latest` at which a node has room for a request. Two requests that compete never reserve one node.
@@ -168,7 +209,9 @@ fn earliest_on(
     let mut ends: Vec<(Timestamp, usize)> = ends.chain(others).filter(|(at, _)| *at <= latest).collect();
     ends.sort_unstable();
 
-    let mut free = node.available(true).len();
+    // At most so many devices can be had.
+    let room = node.room(true);
+    let mut free = room.devices.len() + room.shared.len();
     ends.chunk_by(|one, other| one.0 == other.0).find_map(|together| {
         let at = together.first()?.0;
         free += together.iter().map(|(_, devices)| devices).sum::<usize>();

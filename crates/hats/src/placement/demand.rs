@@ -4,14 +4,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hatrack_api::HatBinding;
+use hatrack_api::rank::Rank;
 use hatrack_api::resources::Resources;
 use jiff::Timestamp;
 
 use super::fit::{Fit, HatRequirements, Score, fit};
 use super::needs::{granted_size, term};
 use super::run_demand::{RunDemand, Volume};
-use super::volume;
+use super::{shares, volume};
 use crate::explain::{Lack, Misfit};
+use crate::gangs::Gang;
 use crate::moment::{Moment, seconds_after};
 use crate::objects::{name_of, status_of};
 use crate::types::{Rule, SharingRule};
@@ -45,11 +47,18 @@ impl<'a> Demand<'a> {
         let size = granted_size(&hat.spec, spec)?;
         let Some(requirements) = world.requirements_of(&spec.hat) else { return Ok(None) };
 
+        // Without reservations, one share after the other could keep a card from those who need all of it.
+        if requirements.share().is_some() && world.policy().is_some() && !world.is_fair() {
+            return Err(format!("the hat {} has a share, which needs `sharing: Fair` in HatPolicy default", spec.hat));
+        }
+
         // A hat that moves keeps its term.
         let status = status_of(binding);
         let ends = match status.bound_at {
             Some(_) => status.expires_at.as_ref().map(|ends| ends.0),
-            None => term(&hat.spec, spec).map(|seconds| seconds_after(now.whole_second().wall, seconds)),
+            None => Gang::of(world, binding)
+                .and_then(|gang| gang.end_of_term())
+                .or_else(|| term(&hat.spec, spec).map(|seconds| seconds_after(now.whole_second().wall, seconds))),
         };
 
         let requirements = requirements.of_request(&world.evaluator, spec);
@@ -59,7 +68,20 @@ impl<'a> Demand<'a> {
             volume: world.volume_of(hat).filter(|_| world.rules.shares_by(SharingRule::Volumes)).map(find),
             datasets: world.datasets_of(hat).map(find).collect(),
         });
-        Ok(Some(Self { id, binding, requirements, run, ends, now }))
+
+        let demand = Self { id, binding, requirements, run, ends, now };
+        Rank::of(binding).and_then(|_| demand.needs_one_node()).map_or(Ok(Some(demand)), Err)
+    }
+
+    /// Why the request cannot be a rank of a multi-node job.
+    fn needs_one_node(&self) -> Option<String> {
+        let volume = self
+            .volumes()
+            .find(|volume| volume.status.exclusive)
+            .map(|volume| format!("only one machine at a time can mount the claim {} of the hat", volume.status.claim));
+
+        volume
+            .or_else(|| self.binding.spec.node_name.as_ref().map(|_| "a rank of a job cannot name its node".to_owned()))
     }
 
     pub fn resources(&self) -> Option<Resources> {
@@ -75,7 +97,7 @@ impl<'a> Demand<'a> {
 
     /// What the request would take with these devices.
     pub fn usage(&self, devices: Vec<String>) -> Usage {
-        Usage { devices, resources: self.resources(), ends: self.ends }
+        Usage { devices, share: self.requirements.share(), resources: self.resources(), ends: self.ends }
     }
 
     /// Whether two requests could need the same part of a node.
@@ -114,7 +136,12 @@ impl<'a> Demand<'a> {
 
     /// What the request would get of some room on a node, or why that is not enough.
     pub fn offer(&self, world: &World, node: &NodeView, room: &Room<'_>) -> Result<Offer, Misfit> {
-        let fit = match fit(&world.evaluator, node, &self.requirements, &room.devices) {
+        let fit = match self.requirements.share() {
+            Some(bytes) => shares::fit(world, node, &self.requirements, bytes, room),
+            None => fit(&world.evaluator, node, &self.requirements, &room.devices)
+                .map(|fit| (fit.score, fit.devices(node, &room.devices))),
+        };
+        let fit = match fit {
             Err(misfit) if !misfit.is_about_holders() => return Err(misfit),
             fit => fit,
         };
@@ -122,14 +149,14 @@ impl<'a> Demand<'a> {
             return Err(lack.into());
         }
 
-        let fit = fit?;
+        let (score, devices) = fit?;
         match self.present_lack(world, node, room) {
             Some(lack) => Err(lack.into()),
-            None => Ok(Offer { score: fit.score, devices: fit.devices(node, &room.devices) }),
+            None => Ok(Offer { score, devices }),
         }
     }
 
-    /// How the free devices of a node meet the requirements, from the cache where possible.
+    /// How the free devices of a node meet the requirements, from the cache where possible. It is not for a share.
     pub fn fit(&self, world: &World, node: &NodeView) -> Result<Arc<Fit>, Misfit> {
         let exclusive = world.rules.has(Rule::Exclusive);
         if exclusive && self.requirements.is_by_group() {

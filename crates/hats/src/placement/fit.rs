@@ -16,7 +16,7 @@ use crate::world::node::{GroupKey, NodeView};
 /// The score of a node for a hat. The lowest is the best.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Score {
-    /// Total size of the chosen devices.
+    /// Total size of the chosen devices, or their total [cost](super::shares) for a share.
     pub size: u128,
     /// Number of free devices that are left in the requested classes, or in all classes if the hat requests no device.
     left: usize,
@@ -49,6 +49,8 @@ pub(crate) struct HatRequirements {
     is_for_run: bool,
     /// Whether phones are cleaned afterwards.
     cleans_phones: bool,
+    /// The bytes that a wearer gets of each card, if it shares them.
+    share: Option<i64>,
     /// Whether the result is the same for all nodes of a group.
     by_group: bool,
     cache: Mutex<HashMap<GroupKey, Result<Arc<Fit>, Misfit>>>,
@@ -66,10 +68,30 @@ const MAX_VARIANTS: usize = 256;
 const MAX_CACHED: usize = 1 << 16;
 
 impl HatRequirements {
-    pub fn new(evaluator: &Evaluator, spec: Requirements, cleans_phones: bool) -> Self {
+    pub fn new(evaluator: &Evaluator, mut spec: Requirements, cleans_phones: bool) -> Self {
+        let share = spec.share();
+
+        // A card that is too small for a share then has the usual explanation.
+        for request in &mut spec.devices {
+            let fits = |amount| format!("device.capacity.memory.compareTo(quantity('{amount}')) >= 0");
+            let selector = request.share.as_ref().filter(|_| share.is_some()).map(fits);
+            let missing = selector.filter(|selector| !request.selectors.contains(selector));
+            request.selectors.extend(missing);
+        }
+
+        // The key of a group does not have the room on shared cards.
         let selectors = spec.devices.iter().flat_map(|request| &request.selectors);
-        let by_group = spec.node.iter().chain(selectors).all(|expression| evaluator.is_by_signature(expression));
-        Self { spec, is_for_run: false, cleans_phones, by_group, cache: Mutex::default(), variants: Mutex::default() }
+        let by_group = share.is_none()
+            && spec.node.iter().chain(selectors).all(|expression| evaluator.is_by_signature(expression));
+        Self {
+            spec,
+            is_for_run: false,
+            cleans_phones,
+            share,
+            by_group,
+            cache: Mutex::default(),
+            variants: Mutex::default(),
+        }
     }
 
     /// The requirements of one request for the hat.
@@ -93,7 +115,9 @@ impl HatRequirements {
     /// The reason why a device does not take this request, even if it is free and matches.
     pub fn obstacle<'a>(&self, device: &'a Device) -> Option<&'a str> {
         if device.health.takes_new_hats() {
-            device.why_no_runs().filter(|_| self.is_for_run).or(device.why_no_cleanup().filter(|_| self.cleans_phones))
+            let for_run = device.why_no_runs().filter(|_| self.is_for_run);
+            let for_cleanup = device.why_no_cleanup().filter(|_| self.cleans_phones);
+            for_run.or(for_cleanup).or_else(|| self.share.and_then(|_| device.why_no_shares()))
         } else {
             Some(&device.health.reason)
         }
@@ -110,6 +134,10 @@ impl HatRequirements {
 
     pub fn spec(&self) -> &Requirements {
         &self.spec
+    }
+
+    pub fn share(&self) -> Option<i64> {
+        self.share
     }
 
     pub fn is_by_group(&self) -> bool {
@@ -143,6 +171,28 @@ pub(crate) fn fit(
     needs: &HatRequirements,
     available: &[usize],
 ) -> Result<Fit, Misfit> {
+    fit_among(evaluator, node, needs, &candidates(node, available))
+}
+
+/// The same for devices with a cost in the place of their size, the cheapest first.
+pub(super) fn fit_by_cost(
+    evaluator: &Evaluator,
+    node: &NodeView,
+    needs: &HatRequirements,
+    available: &[usize],
+    costs: &[u128],
+) -> Result<Fit, Misfit> {
+    let priced = candidates(node, available).into_iter().zip(costs).map(|(it, cost)| Candidate { size: *cost, ..it });
+
+    fit_among(evaluator, node, needs, &priced.collect::<Vec<_>>())
+}
+
+fn fit_among(
+    evaluator: &Evaluator,
+    node: &NodeView,
+    needs: &HatRequirements,
+    free: &[Candidate<'_>],
+) -> Result<Fit, Misfit> {
     let requirements = &needs.spec;
     for expression in &requirements.node {
         match evaluator.evaluate(expression, (&node.node, node.signature), None) {
@@ -151,12 +201,11 @@ pub(crate) fn fit(
             Err(error) => return Err(Misfit::Fails { expression: expression.clone(), error }),
         }
     }
-    let free: Vec<Candidate<'_>> = candidates(node, available);
     let mut suitable = vec![];
     for request in &requirements.devices {
-        let fitting = suitable_devices(evaluator, node, needs, request, &free)?;
+        let fitting = suitable_devices(evaluator, node, needs, request, free)?;
         if fitting.len() < count(request) {
-            return Err(shortage(evaluator, node, needs, request, &free, fitting.len()));
+            return Err(shortage(evaluator, node, needs, request, free, fitting.len()));
         }
         suitable.push(fitting);
     }
@@ -170,13 +219,13 @@ pub(crate) fn fit(
     let is_requested =
         |class: DeviceClass| slots.is_empty() || requirements.devices.iter().any(|request| request.class == class);
     let left = free.iter().filter(|candidate| is_requested(candidate.device.class)).count() - chosen.len();
-    let size = total_size(&chosen, &free);
+    let size = total_size(&chosen, free);
 
     let is_suitable = |index: &usize| suitable.iter().any(|fitting| fitting.binary_search(index).is_ok());
     let sets = neighbourhoods((0..free.len()).filter(is_suitable).map(|index| (index, free[index].device)));
     let close = sets.into_iter().filter(|(_, set)| set.len() >= slots.len()).find_map(|(distance, set)| {
         let chosen = matching(&slots, set.into_iter())?;
-        (total_size(&chosen, &free) == size).then_some((distance, chosen))
+        (total_size(&chosen, free) == size).then_some((distance, chosen))
     });
     let (distance, chosen) = close.unwrap_or((Distance::Unknown, chosen));
 

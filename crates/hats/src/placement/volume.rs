@@ -26,7 +26,7 @@ pub(super) fn of(world: &World, status: &VolumeStatus, request: &Id, now: Timest
         volume.holders.extend(worn.chain(stopping).map(|ends| (name.to_owned(), ends)));
     }
 
-    let others = world.reservations().filter(|(id, other, _)| *id != request && mounts(world, other, claim));
+    let others = world.reservations_beside(request).filter(|(_, other, _)| mounts(world, other, claim));
     volume.reserved.extend(others.map(|(.., it)| (it.node_name.clone(), it.starts_by.0)));
     volume
 }

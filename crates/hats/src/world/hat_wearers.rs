@@ -1,5 +1,6 @@
 //! The wearers of a hat.
 
+use hatrack_api::{HatBindingStatus, share};
 use imbl::OrdMap;
 use jiff::Timestamp;
 
@@ -16,31 +17,46 @@ pub(crate) struct HatWearers {
 }
 
 /// What one wearer has by a hat.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Holding {
     pub bindings: usize,
     pub devices: usize,
+    /// The same devices in thousandths, with each share as its part of the card.
+    pub thousandths: usize,
+}
+
+impl Holding {
+    /// That of one worn binding.
+    pub fn of(status: &HatBindingStatus) -> Self {
+        let devices = status.devices.len();
+
+        Self { bindings: 1, devices, thousandths: share::thousandths(devices, status.share) }
+    }
 }
 
 impl HatWearers {
-    pub(super) fn add(&mut self, wearer: &str, devices: usize, is_by_quorum: bool, since: Option<Timestamp>) {
+    pub(super) fn add(&mut self, wearer: &str, holding: Holding, is_by_quorum: bool, since: Option<Timestamp>) {
         self.bindings += 1;
         self.by_quorum += usize::from(is_by_quorum);
         match self.identities.get_mut(wearer) {
             Some((known, earliest)) => {
-                *known = Holding { bindings: known.bindings + 1, devices: known.devices + devices };
+                known.bindings += 1;
+                known.devices += holding.devices;
+                known.thousandths += holding.thousandths;
                 *earliest = earliest.iter().copied().chain(since).min();
             }
-            None => _ = self.identities.insert(wearer.into(), (Holding { bindings: 1, devices }, since)),
+            None => _ = self.identities.insert(wearer.into(), (holding, since)),
         }
     }
 
-    pub(super) fn remove(&mut self, wearer: &str, devices: usize, was_by_quorum: bool) {
+    pub(super) fn remove(&mut self, wearer: &str, holding: Holding, was_by_quorum: bool) {
         self.bindings -= 1;
         self.by_quorum -= usize::from(was_by_quorum);
         match self.identities.get_mut(wearer) {
             Some((known, _)) if known.bindings > 1 => {
-                *known = Holding { bindings: known.bindings - 1, devices: known.devices - devices };
+                known.bindings -= 1;
+                known.devices -= holding.devices;
+                known.thousandths -= holding.thousandths;
             }
             _ => _ = self.identities.remove(wearer),
         }

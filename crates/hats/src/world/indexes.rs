@@ -4,13 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hatrack_api::hat_binding::{HatBinding, HatBindingStatus, Phase, Reservation, condition};
+use hatrack_api::rank;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::node_index::NodeEntries;
 use super::room::Usage;
 use super::stop_reports::StopReports;
-use super::{Id, Name, NameTask, NodeView, QueueKey, Step, UidTask, World};
+use super::{Holding, Id, Name, NameTask, NodeView, QueueKey, Step, UidTask, World};
 use crate::lifecycle::condition_of;
 use crate::moment::Moment;
 use crate::objects::{created, status_of};
@@ -80,6 +81,7 @@ impl World {
             self.work.add_uid(UidTask::Remove, id);
         }
         self.update_judged(id, before.map(|state| state.binding), after.map(|state| state.binding));
+        self.update_ranks(id, before, after);
         let live_changed =
             self.update_live(id, before.filter(BindingState::is_live), after.filter(BindingState::is_live));
         let wearers_changed =
@@ -107,6 +109,22 @@ impl World {
         if let Some(spec) = after {
             self.judged.insert(&spec.wearer.spiffe_id, id.clone());
             self.invalidate_probation(&spec.wearer.spiffe_id);
+        }
+    }
+
+    /// Any change of a rank affects the others of its job.
+    fn update_ranks(&mut self, id: &Id, before: Option<BindingState<'_>>, after: Option<BindingState<'_>>) {
+        let job_of = |state: Option<BindingState<'_>>| rank::job_of(state.filter(BindingState::is_live)?.binding);
+        let before = job_of(before);
+        let after = job_of(after);
+
+        if let Some(job) = before.filter(|job| Some(job) != after.as_ref()) {
+            self.ranks.remove(&job, id);
+            self.invalidate_ranks(&job);
+        }
+        if let Some(job) = after {
+            self.ranks.insert(&job, id.clone());
+            self.invalidate_ranks(&job);
         }
     }
 
@@ -170,19 +188,19 @@ impl World {
     fn update_wearers(&mut self, before: Option<BindingState<'_>>, after: Option<BindingState<'_>>) -> bool {
         let has_changed = before.map(BindingState::wearer) != after.map(BindingState::wearer);
         if has_changed && let Some(state) = before {
-            let (hat, wearer, devices, is_by_quorum) = state.wearer();
+            let (hat, wearer, holding, is_by_quorum) = state.wearer();
             self.work.add_name(NameTask::HatStatus, hat);
             if let Some(wearers) = self.wearers.get_mut(hat) {
-                wearers.remove(wearer, devices, is_by_quorum);
+                wearers.remove(wearer, holding, is_by_quorum);
                 if wearers.bindings() == 0 {
                     self.wearers.remove(hat);
                 }
             }
         }
         if has_changed && let Some(state) = after {
-            let (hat, wearer, devices, is_by_quorum) = state.wearer();
+            let (hat, wearer, holding, is_by_quorum) = state.wearer();
             self.work.add_name(NameTask::HatStatus, hat);
-            self.wearers.entry(hat.into()).or_default().add(wearer, devices, is_by_quorum, state.worn_since());
+            self.wearers.entry(hat.into()).or_default().add(wearer, holding, is_by_quorum, state.worn_since());
         }
         has_changed
     }
@@ -269,10 +287,10 @@ impl<'a> BindingState<'a> {
         (created(&self.binding.metadata), &spec.hat, &spec.wearer.spiffe_id)
     }
 
-    /// Hat, wearer, number of devices, and whether the binding is Active by a quorum.
-    fn wearer(self) -> (&'a str, &'a str, usize, bool) {
+    /// Hat, wearer, devices, and whether the binding is Active by a quorum.
+    fn wearer(self) -> (&'a str, &'a str, Holding, bool) {
         let spec = &self.binding.spec;
-        (&spec.hat, &spec.wearer.spiffe_id, self.status.devices.len(), quorum::is_active_by_quorum(self.status))
+        (&spec.hat, &spec.wearer.spiffe_id, Holding::of(self.status), quorum::is_active_by_quorum(self.status))
     }
 
     fn worn_since(self) -> Option<Timestamp> {

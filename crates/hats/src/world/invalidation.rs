@@ -5,7 +5,7 @@ use std::time::Duration;
 use hatrack_api::hat::SuccessionPolicy;
 use hatrack_api::hat_binding::{HatBinding, Phase, Reservation};
 use hatrack_api::hat_swap::SwapEvent;
-use hatrack_api::{Hat, HatSwap};
+use hatrack_api::{Hat, HatSwap, rank};
 use imbl::OrdSet;
 
 use super::indexes::queue_key;
@@ -70,8 +70,19 @@ impl World {
     }
 
     pub(super) fn invalidate_binding(&mut self, id: &Id) {
-        if let Some(binding) = self.bindings.get(id) {
-            self.work.add_steps(queue_key(id, binding), &Step::ALL);
+        let Some(binding) = self.bindings.get(id) else { return };
+        self.work.add_steps(queue_key(id, binding), &Step::ALL);
+
+        if let Some(job) = rank::job_of(binding) {
+            self.invalidate_ranks(&job);
+        }
+    }
+
+    pub(super) fn invalidate_ranks(&mut self, job: &str) {
+        for id in self.ranks.get(job).into_iter().flat_map(|ids| ids.iter()) {
+            if let Some(binding) = self.bindings.get(id) {
+                self.work.add_steps(queue_key(id, binding), &Step::ALL);
+            }
         }
     }
 

@@ -5,17 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use hatrack_api::ClusterNode;
 use hatrack_api::cluster_node::{
     Class, ClusterNodeSpec, ClusterNodeStatus, Device, DeviceClass, GpuAllocator, HatAssignment, WornHat, WornState,
-    capacity, condition, ready,
+    condition, ready,
 };
 use hatrack_api::resources::Resources;
-use hatrack_api::{ClusterNode, quantity};
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
 
 use super::id::Id;
-use super::room::{self, Room, Usage, When};
+use super::room::{self, Room, SharedCard, Usage, When};
 use crate::lifecycle::condition_of;
 use crate::objects::name_of;
 use crate::periods::Periods;
@@ -95,6 +95,7 @@ pub struct NodeView {
     unallocated: Resources,
     /// Indexes of the free and usable devices, in the order of allocation.
     free: Vec<usize>,
+    shared: Vec<SharedCard>,
     group: GroupKey,
 }
 
@@ -121,6 +122,7 @@ impl NodeView {
             allocatable: Resources::default(),
             unallocated: Resources::default(),
             free: vec![],
+            shared: vec![],
             group: GroupKey { node: signature, free: Arc::default() },
             node: Arc::new(node.clone()),
         };
@@ -282,7 +284,10 @@ impl NodeView {
     }
 
     fn update_devices(&mut self, evaluator: &Evaluator) {
-        let info = |device| DeviceInfo { signature: evaluator.device_signature(device), size: size(device) };
+        let info = |device: &Device| DeviceInfo {
+            signature: evaluator.device_signature(device),
+            size: device.memory().unwrap_or(0),
+        };
         self.device_info = self.devices().iter().map(info).collect();
         let mut order: Vec<usize> = (0..self.device_info.len()).collect();
         order.sort_by_key(|index| (self.device_info[*index].size, &self.devices()[*index].name));
@@ -301,6 +306,10 @@ impl NodeView {
         let signatures = free.iter().map(|index| self.device_info[*index].signature).collect();
         self.group = GroupKey { node: self.signature, free: signatures };
         self.free = free;
+
+        let worn = self.bindings.values().map(|usage| (&usage.devices, usage.share));
+        let stopping = self.stopping().map(|(_, hat)| (&hat.devices, hat.share.map(|share| share.bytes)));
+        self.shared = self.cards_shared_by(&worn.chain(stopping).collect::<Vec<_>>());
 
         let worn = self.bindings.values().filter_map(|usage| usage.resources);
         let stopping = self.stopping().filter_map(|(_, hat)| hat.resources);
@@ -321,17 +330,37 @@ impl NodeView {
         self.order.iter().copied().filter(is_free).collect()
     }
 
+    /// The cards that hats can get, and of which these hats have only shares. Each hat comes with its devices and its share.
+    fn cards_shared_by(&self, hats: &[(&Vec<String>, Option<i64>)]) -> Vec<SharedCard> {
+        if hats.iter().all(|(_, share)| share.is_none()) {
+            return vec![];
+        }
+
+        let whole = hats.iter().filter(|(_, share)| share.is_none()).flat_map(|(devices, _)| *devices);
+        let card = |index: usize| {
+            let holders = hats.iter().filter(|(devices, _)| devices.contains(&self.devices()[index].name));
+            let taken: u128 =
+                holders.filter_map(|(_, share)| share.map(|bytes| u128::from(bytes.unsigned_abs()))).sum();
+
+            (taken > 0).then(|| SharedCard { index, left: self.device_info[index].size.saturating_sub(taken) })
+        };
+        self.devices_except(whole).into_iter().filter_map(card).collect()
+    }
+
     /// What is free now. Without `exclusive`, devices in use are included.
     pub(crate) fn room(&self, exclusive: bool) -> Room<'_> {
-        Room { devices: self.available(exclusive), resources: self.unallocated, when: When::Now }
+        let shared = Cow::Borrowed(if exclusive { &self.shared[..] } else { &[] });
+
+        Room { devices: self.available(exclusive), shared, resources: self.unallocated, when: When::Now }
     }
 
     /// What would be free if the node had only these hats.
     pub(crate) fn room_beside<'a>(&self, hats: impl Iterator<Item = &'a Usage> + Clone, when: When) -> Room<'static> {
         let devices = self.devices_except(hats.clone().flat_map(|usage| &usage.devices)).into();
+        let shares: Vec<_> = hats.clone().map(|usage| (&usage.devices, usage.share)).collect();
         let resources = hats.filter_map(|usage| usage.resources).fold(self.allocatable, Resources::minus);
 
-        Room { devices, resources, when }
+        Room { devices, shared: self.cards_shared_by(&shares).into(), resources, when }
     }
 
     pub(crate) fn room_when_idle(&self) -> Room<'static> {
@@ -526,9 +555,4 @@ impl NodeView {
     pub fn is_fenced(&self) -> bool {
         self.lease.as_ref().is_some_and(|lease| lease.fenced)
     }
-}
-
-fn size(device: &Device) -> u128 {
-    let memory = device.capacity.get(capacity::MEMORY);
-    memory.and_then(|memory| quantity::to_whole(&memory.value)).unwrap_or(0)
 }

@@ -16,6 +16,8 @@ const STUCK_AFTER: i64 = 300;
 #[derive(Clone, Debug)]
 pub(crate) struct Usage {
     pub devices: Vec<String>,
+    /// The bytes that it has of each. `None` if it has them alone.
+    pub share: Option<i64>,
     /// `None` unless it is a run.
     pub resources: Option<Resources>,
     /// `None` if no end is in sight.
@@ -26,19 +28,25 @@ impl Usage {
     pub fn of(status: &HatBindingStatus) -> Self {
         let ends = status.expires_at.as_ref().map(|ends| ends.0);
 
-        Self { devices: status.devices.clone(), resources: status.resources, ends }
+        Self {
+            devices: status.devices.clone(),
+            share: status.share.map(|share| share.bytes),
+            resources: status.resources,
+            ends,
+        }
     }
 
     /// Whether two statuses have the same usage.
     pub fn is_same(one: &HatBindingStatus, other: &HatBindingStatus) -> bool {
-        (&one.devices, one.resources, &one.expires_at) == (&other.devices, other.resources, &other.expires_at)
+        (&one.devices, one.share, one.resources, &one.expires_at)
+            == (&other.devices, other.share, other.resources, &other.expires_at)
     }
 
     /// A hat that is stopping ends now, unless it is stuck.
     pub fn of_stopping(hat: &HatAssignment, now: Timestamp) -> Self {
         let ends = stuck_at(hat).is_none_or(|stuck| now < stuck).then_some(now);
 
-        Self { devices: hat.devices.clone(), resources: hat.resources, ends }
+        Self { devices: hat.devices.clone(), share: hat.share.map(|share| share.bytes), resources: hat.resources, ends }
     }
 }
 
@@ -52,8 +60,19 @@ pub(crate) fn stuck_at(hat: &HatAssignment) -> Option<Timestamp> {
 pub(crate) struct Room<'a> {
     /// Indexes of devices, in the order of allocation.
     pub devices: Cow<'a, [usize]>,
+    /// The cards that have only shares.
+    pub shared: Cow<'a, [SharedCard]>,
     pub resources: Resources,
     pub when: When,
+}
+
+/// A card on which another share may fit.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct SharedCard {
+    /// Among the devices of its node.
+    pub index: usize,
+    /// The bytes of its memory that no share has.
+    pub left: u128,
 }
 
 /// The time at which a node has some room.

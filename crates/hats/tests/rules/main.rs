@@ -9,6 +9,7 @@
 mod authority;
 mod endings;
 mod floods;
+mod gangs;
 mod health;
 mod heartbeats;
 mod life;
@@ -21,6 +22,7 @@ mod probation;
 mod reasons;
 mod record_cache;
 mod resources;
+mod shares;
 mod sharing;
 mod stage;
 mod succession;

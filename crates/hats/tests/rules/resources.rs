@@ -9,7 +9,7 @@ use crate::sharing::{after, ask, rack, reservation, training};
 use crate::stage::{Stage, gpus};
 
 /// Machines with 32 threads and 128 GiB that take runs.
-fn rack_for_runs(machines: usize) -> Stage {
+pub fn rack_for_runs(machines: usize) -> Stage {
     let mut stage = rack(machines);
     for number in 1..=machines {
         set_status(&mut stage, &format!("gpu-{number}"), "runs", json!(true));
@@ -36,7 +36,7 @@ fn run(stage: &mut Stage, wearer: &str, size: &str) -> Uid {
     stage.ask_with("train", wearer, json!({"devices": [{"name": "gpu", "count": 1}], "run": run}))
 }
 
-fn node_of(stage: &Stage, uid: &str) -> String {
+pub fn node_of(stage: &Stage, uid: &str) -> String {
     stage.status(uid).node_name.unwrap_or_default()
 }
 

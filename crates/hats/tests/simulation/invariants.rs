@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use hatrack_api::hat::SuccessionPolicy;
 use hatrack_api::hat_binding::{Phase, VerdictAction};
 use hatrack_api::hat_swap::{HatSwapSpec, Outcome, SwapEvent};
+use hatrack_api::share::Share;
 use hatrack_api::{Hat, HatBinding, HatBindingStatus, HatSwap};
 use hatrack_hats::World;
 use hatrack_hats::authority::Grantee;
@@ -258,21 +259,30 @@ pub fn has_room(cluster: &Cluster, node: &str, binding: &HatBinding) -> bool {
     cores < 32 && memory < 128
 }
 
-/// Devices have no other holder, by the records and on the machine itself, and runs fit into the machine.
+/// Devices have no other holder or only shares that fit, by the records and on the machine itself, and runs fit into the machine.
 pub fn place(cluster: &Cluster, uid: &str, hat: &Hat, outcome: &Outcome) {
     if hat.spec.requirements.is_none() {
         return;
     }
     let Some(node) = &outcome.node_name else { panic!("a hat with requirements goes on without a node") };
     assert!(has_room(cluster, node, &cluster.bindings[uid]), "the runs on {node} exceed its cores or its memory");
-    for (other, known) in cluster.recorded.iter().filter(|(other, known)| *other != uid && worn(known.phase)) {
-        let both = known.node_name.as_ref() == Some(node)
-            && known.devices.iter().any(|device| outcome.devices.contains(device));
-        assert!(!both, "{other} and {uid} have a device twice on {node}");
-    }
-    for (other, running) in cluster.machines[node].running.iter().filter(|(other, _)| *other != uid) {
-        let both = running.devices.iter().any(|device| outcome.devices.contains(device));
-        assert!(!both, "{other} still runs on a device of {uid}: a device twice on {node}");
+
+    let share = hat.spec.requirements.as_ref().and_then(|requirements| requirements.devices.first()?.share.clone());
+    assert_eq!(outcome.share.map(Share::amount), share, "{uid} gets another share than its hat has");
+
+    let recorded =
+        cluster.recorded.iter().filter(|(_, known)| worn(known.phase) && known.node_name.as_ref() == Some(node));
+    let recorded = recorded.map(|(other, known)| (other, (&known.devices, known.share)));
+    let running = cluster.machines[node].running.iter().map(|(other, hat)| (other, (&hat.devices, hat.share)));
+    let others: BTreeMap<_, _> = recorded.chain(running).filter(|(other, _)| *other != uid).collect();
+
+    for device in &outcome.devices {
+        let mut bytes = outcome.share.map_or(0, |share| share.bytes);
+        for (other, (_, share)) in others.iter().filter(|(_, (devices, _))| devices.contains(device)) {
+            assert!(share.is_some() && outcome.share.is_some(), "{other} and {uid} have a device twice on {node}");
+            bytes += share.unwrap().bytes;
+        }
+        assert!(bytes <= 8 << 30, "the shares of {device} on {node} exceed its memory");
     }
 }
 

@@ -32,7 +32,7 @@ impl Machine {
             let model = if class == "gpu" { "L4" } else { "SM-F721U" };
             let value = json!({"name": format!("{class}-{index}"), "class": class, "attributes": {"model": {"string": model}},
                 "capacity": {"memory": {"value": "8Gi"}}, "health": {"state": "Ready", "reason": "Fine"}});
-            serde_json::from_value(value).unwrap()
+            serde_json::from_value::<Device>(value).unwrap().offering_shares()
         };
         let gpus = (0..gpus).map(|index| device("gpu", index));
         let phones = (0..phones).map(|index| device("phone", index));

@@ -1,6 +1,7 @@
 //! An operator that crashes, with late and repeated events and interrupted plans.
 
 use fastrand::Rng;
+use hatrack_api::hat_swap::SwapEvent;
 use hatrack_hats::batches::batches;
 use hatrack_hats::record_cache::RecordCache;
 use hatrack_hats::throttles::Rules;
@@ -123,6 +124,37 @@ impl Operator {
         is_all && decide_by(self.world(), cluster.now, self.rules).actions.is_empty()
     }
 
+    /// Observes everything and acts, but dies after the first admission of a rank. Returns whether it has died.
+    pub fn die_within_a_job(&mut self, cluster: &mut Cluster) -> bool {
+        self.catch_up(cluster);
+        let plan = self.decide(cluster.now);
+
+        for action in &plan.actions {
+            if self.write(cluster, action).is_err() {
+                return false;
+            }
+            if matches!(action, Action::Record(swap) if swap.spec.hat == "spread" && swap.spec.event == SwapEvent::SwapOn)
+            {
+                self.world = None;
+                return true;
+            }
+        }
+        self.conclude(plan);
+        false
+    }
+
+    fn catch_up(&mut self, cluster: &mut Cluster) {
+        self.start(cluster);
+        let world = self.world.as_mut().expect("the operator runs");
+
+        for (stream, seen) in self.seen.iter_mut().enumerate() {
+            for event in &cluster.streams[stream][*seen..] {
+                observe(world, event.clone(), cluster);
+            }
+            *seen = cluster.streams[stream].len();
+        }
+    }
+
     /// Checks that the work queue and the indexes do not change the decision, unless a rule is disabled.
     fn decide(&self, now: Moment) -> Plan {
         let plan = decide_by(self.world(), now, self.rules);
@@ -167,14 +199,7 @@ impl Operator {
 
     /// Observes everything and carries out a decision. Returns whether there was anything to do.
     pub fn settle(&mut self, cluster: &mut Cluster) -> bool {
-        self.start(cluster);
-        let Some(world) = &mut self.world else { return false };
-        for (stream, seen) in self.seen.iter_mut().enumerate() {
-            for event in &cluster.streams[stream][*seen..] {
-                observe(world, event.clone(), cluster);
-            }
-            *seen = cluster.streams[stream].len();
-        }
+        self.catch_up(cluster);
         let plan = self.decide(cluster.now);
         self.decide_with_evictions(&plan, cluster.now);
         for action in &plan.actions {

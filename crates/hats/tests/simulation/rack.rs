@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use fastrand::Rng;
+use hatrack_api::rank::job_of;
 use hatrack_api::{HatBinding, HatPolicy};
 use hatrack_hats::throttles::{Rules, SharingRule};
 use hatrack_hats::{Moment, Uid, decide_by};
@@ -34,13 +35,25 @@ const FOR_PODS: &str = "gpu-4";
 /// The machines that can mount the volume of the hat `stored`, one at a time.
 const WITH_VOLUME: [&str; 2] = ["gpu-1", "gpu-2"];
 
+/// What a team asks for. The second also shares cards, and spreads jobs over several machines.
+const TEAM: [&str; 11] =
+    ["train", "train", "train", "train", "test", "test", "serve", "stored", "capped", "admin", "compile"];
+const MIXED_TEAM: [&str; 9] = ["train", "train", "serve", "compile", "slice", "sliver", "spread", "spread", "spread"];
+
 fn catalogue() -> Vec<(&'static str, Value)> {
     let devices = |class: &str, count: u32| json!({"devices": [{"name": class, "class": class, "count": count}]});
     let authority = json!({"rules": [{"verbs": ["get"], "resources": ["pods"]}]});
     let mut stored = sizes();
     stored["volume"] = json!("data");
 
+    let share = |amount: &str| json!({"devices": [{"name": "gpu", "class": "gpu", "count": 2, "share": amount}]});
+    let mut spread = sizes();
+    spread["maxNodes"] = json!(3);
+
     vec![
+        ("slice", json!({"requirements": share("3Gi"), "termSeconds": 1800, "run": sizes()})),
+        ("sliver", json!({"requirements": share("2Gi"), "termSeconds": 1100})),
+        ("spread", json!({"requirements": devices("gpu", 4), "termSeconds": 3000, "run": spread})),
         ("train", json!({"requirements": devices("gpu", 4), "termSeconds": 3600, "run": sizes()})),
         ("test", json!({"requirements": devices("phone", 6), "termSeconds": 1500})),
         ("serve", json!({"requirements": devices("gpu", 1), "termSeconds": 900, "succession": {"policy": "Renew"}})),
@@ -59,6 +72,7 @@ struct Rack {
     operator: Operator,
     rules: Rules,
     rng: Rng,
+    hats: &'static [&'static str],
     /// The earliest start that each request was promised.
     promised: BTreeMap<Uid, Timestamp>,
     kept_promises: usize,
@@ -90,7 +104,19 @@ impl Rack {
         cluster.put_hat(stored);
 
         let operator = Operator::new(rules);
-        Self { cluster, operator, rules, rng: Rng::with_seed(seed), promised: BTreeMap::new(), kept_promises: 0 }
+        Self {
+            cluster,
+            operator,
+            rules,
+            rng: Rng::with_seed(seed),
+            hats: &TEAM,
+            promised: BTreeMap::new(),
+            kept_promises: 0,
+        }
+    }
+
+    fn mixed(seed: u64, rules: Rules) -> Self {
+        Self { hats: &MIXED_TEAM, ..Self::new(seed, rules) }
     }
 
     /// Returns the number of promises that were kept.
@@ -109,6 +135,9 @@ impl Rack {
             }
             let seconds = self.rng.u64(0..15);
             self.pass(Duration::from_secs(seconds));
+            if self.hats.contains(&"spread") && self.rng.bool() && self.operator.die_within_a_job(&mut self.cluster) {
+                self.submit();
+            }
             self.come_to_rest();
 
             let now = self.cluster.now;
@@ -143,11 +172,7 @@ impl Rack {
     /// One request, or a sweep.
     fn submit(&mut self) {
         let rng = &mut self.rng;
-        let hat = rng
-            .choice([
-                "train", "train", "train", "train", "test", "test", "serve", "stored", "capped", "admin", "compile",
-            ])
-            .unwrap();
+        let hat = *rng.choice(self.hats).unwrap();
         let limits = &self.cluster.hats[hat].spec;
         let mut spec = json!({"hat": hat, "wearer": {"spiffeID": spiffe(&format!("w{}", rng.u32(0..4)))}});
 
@@ -164,7 +189,15 @@ impl Rack {
         }
 
         let room = MOST_BINDINGS.saturating_sub(self.cluster.bindings.len());
-        for _ in 0..rng.choice([1, 1, 2, 6]).unwrap().min(room) {
+        let count = if hat == "spread" { rng.usize(2..=3) } else { rng.choice([1, 1, 2, 6]).unwrap() };
+        let job = self.cluster.asked.to_string();
+
+        for index in 0..count.min(room) {
+            if hat == "spread" {
+                let member = json!({"name": job, "id": job, "index": index, "count": count});
+                spec["run"]["batch"] = json!({"member": member, "multiNode": true});
+            }
+
             self.cluster.asked += 1;
             let uid = format!("uid-{:05}", self.cluster.asked);
             let metadata =
@@ -178,9 +211,12 @@ impl Rack {
         let uids: Vec<Uid> = self.cluster.bindings.keys().cloned().collect();
         let now = Time(self.cluster.now.wall);
 
-        if let Some(uid) = self.rng.choice(&uids) {
-            self.cluster.change_binding(uid, |binding| _ = binding.metadata.deletion_timestamp.get_or_insert(now));
-        }
+        let Some(uid) = self.rng.choice(&uids) else { return };
+        let job = job_of(&self.cluster.bindings[uid]);
+        self.cluster.change_binding(uid, |binding| _ = binding.metadata.deletion_timestamp.get_or_insert(now));
+
+        // The other ranks of its job can no longer start.
+        self.promised.retain(|other, _| job.is_none() || self.cluster.bindings.get(other).and_then(job_of) != job);
     }
 
     /// This is an edit, after which no earlier promise binds.
@@ -191,16 +227,27 @@ impl Rack {
     }
 }
 
-#[test]
-fn a_busy_rack_is_shared_fairly_and_keeps_its_promises() {
+fn keeps_its_promises(rack: fn(u64, Rules) -> Rack, test: &str) {
     let run = |seed| {
-        violation(|| Rack::new(seed, Rules::default()).run()).unwrap_or_else(|message| {
-            panic!("seed {seed}: {message}\nreplay: HATRACK_SEED={seed} cargo test --workspace --test simulation a_busy_rack")
+        violation(|| rack(seed, Rules::default()).run()).unwrap_or_else(|message| {
+            panic!(
+                "seed {seed}: {message}\nreplay: HATRACK_SEED={seed} cargo test --workspace --test simulation {test}"
+            )
         })
     };
 
     let kept: usize = seeds(SEEDS).map(run).sum();
     assert!(kept >= 2 * seeds(SEEDS).count(), "only {kept} promises were made");
+}
+
+#[test]
+fn a_busy_rack_is_shared_fairly_and_keeps_its_promises() {
+    keeps_its_promises(Rack::new, "a_busy_rack");
+}
+
+#[test]
+fn shares_and_multi_node_jobs_change_nothing_about_that() {
+    keeps_its_promises(Rack::mixed, "shares_and");
 }
 
 fn violates(rack: impl Fn(u64) -> Rack, expected: &str) {
@@ -219,6 +266,17 @@ fn the_agent_must_report_its_allocator() {
     };
 
     violates(silent, "a GPU that belongs to pods");
+}
+
+#[test]
+fn shares_and_gangs_need_their_rules() {
+    for (rule, message) in [
+        (SharingRule::Shares, "exceed its memory"),
+        (SharingRule::Gangs, "is partly admitted"),
+        (SharingRule::Backfill, "a promise is broken"),
+    ] {
+        violates(|seed| Rack::mixed(seed, Rules::default().without_sharing(rule)), message);
+    }
 }
 
 macro_rules! each_rule_is_needed {

@@ -150,6 +150,13 @@ async fn run_needs_a_term_amounts_with_units_and_a_tunnel_for_phones() {
             json!({"tunnel": true, "requirements": {"devices": [phone, {"name": "gpu", "class": "gpu"}]}}),
             "no other devices",
         ),
+        (with("maxNodes", json!(2)), "run.maxNodes needs requirements"),
+        (json!({"requirements": {"devices": [{"name": "a", "class": "phone", "share": "1Gi"}]}}), "a share is of GPUs"),
+        (
+            json!({"requirements": {"devices": [{"name": "a", "class": "gpu", "share": "1Gi"}, {"name": "b", "class": "gpu"}]}}),
+            "the only one in devices",
+        ),
+        (json!({"requirements": {"devices": [{"name": "a", "class": "gpu", "share": "8"}]}}), "devices[0].share"),
         (json!({"cleanPhones": true}), "cleanPhones needs phones"),
         (json!({"run": builds("volume", json!("data"))}), "a build has no volume"),
         (json!({"run": builds("startSeconds", json!(1)), "requirements": {}}), "a hat for builds has no requirements"),

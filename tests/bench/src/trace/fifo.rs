@@ -5,7 +5,7 @@ use std::collections::BinaryHeap;
 
 use super::{GPUS_PER_MACHINE, Job, MACHINES, Schedule};
 
-/// Each job takes the fullest machine that has room, as hats do.
+/// Each job takes the fullest machines that have room, as hats do.
 pub(crate) fn first_in_first_out(jobs: &[Job]) -> Schedule {
     let mut free = [GPUS_PER_MACHINE; MACHINES];
     let mut running: BinaryHeap<Reverse<(i64, usize, u32)>> = BinaryHeap::new();
@@ -19,9 +19,13 @@ pub(crate) fn first_in_first_out(jobs: &[Job]) -> Schedule {
                 running.pop();
             }
 
-            if let Some(machine) = (0..MACHINES).filter(|at| free[*at] >= job.gpus).min_by_key(|at| free[*at]) {
-                free[machine] -= job.gpus;
-                running.push(Reverse((now + i64::from(job.duration), machine, job.gpus)));
+            let mut fitting: Vec<usize> = (0..MACHINES).filter(|at| free[*at] >= job.gpus_per_node()).collect();
+            fitting.sort_by_key(|at| free[*at]);
+            if let Some(machines) = fitting.get(..job.nodes() as usize) {
+                for machine in machines {
+                    free[*machine] -= job.gpus_per_node();
+                    running.push(Reverse((now + i64::from(job.duration), *machine, job.gpus_per_node())));
+                }
                 break;
             }
             now = running.peek().map_or(now, |first| first.0.0);

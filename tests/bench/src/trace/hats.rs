@@ -33,7 +33,9 @@ pub(crate) fn decided(jobs: &[Job], policy: &Value) -> Result<Schedule> {
         let now = moment(next.into_iter().flatten().min().context("jobs wait, and nothing is due")?)?;
 
         while let Some((number, job)) = arrivals.next_if(|(_, job)| job.arrives <= now.wall.as_second()) {
-            replay.world.observe_binding(request(number, job, now)?, now.steady);
+            for rank in 0..job.nodes() {
+                replay.world.observe_binding(request(number, rank, job, now)?, now.steady);
+            }
         }
         replay.release_finished(now);
         due = replay.settle(now)?;
@@ -57,7 +59,8 @@ struct Replay<'a> {
 impl Replay<'_> {
     fn release_finished(&mut self, now: Moment) {
         for (_, job) in self.ends.extract_if(..=(now.wall.as_second(), usize::MAX), |_| true) {
-            if let Some(mut binding) = self.world.binding(&uid(job)).cloned() {
+            for rank in 0..self.jobs[job].nodes() {
+                let Some(mut binding) = self.world.binding(&uid(job, rank)).cloned() else { continue };
                 binding.metadata.deletion_timestamp = Some(Time(now.wall));
                 self.world.observe_binding(binding, now.steady);
             }
@@ -82,7 +85,7 @@ impl Replay<'_> {
 
     fn note(&mut self, action: &Action, now: Moment) -> Result<()> {
         let Action::SetStatus { binding, status } = action else { return Ok(()) };
-        let job: usize = binding.parse()?;
+        let job: usize = binding.split('.').next().unwrap_or_default().parse()?;
 
         if let Some(reservation) = &status.reservation {
             let latest = self.promised.entry(job).or_insert(i64::MAX);
@@ -120,6 +123,9 @@ fn rack(policy: &Value) -> Result<World> {
     let mut hat =
         fleet::hat("trainer", &json!({"devices": [{"name": "gpu", "class": "gpu", "count": GPUS_PER_MACHINE}]}))?;
     hat.spec.term_seconds = Some(TERM.into());
+    hat.spec.run = from_value(
+        json!({"images": ["*"], "sizes": [{"name": "any", "cpu": 1, "memory": "1Gi"}], "maxNodes": MACHINES}),
+    )?;
     world.observe_hat(hat);
 
     for number in 0..MACHINES {
@@ -127,7 +133,7 @@ fn rack(policy: &Value) -> Result<World> {
         let devices: Vec<Value> = (0..GPUS_PER_MACHINE).map(gpu).collect();
         let metadata = json!({"name": fleet::machine(number)});
 
-        let node = json!({"metadata": metadata, "spec": {"class": "gpu-worker"}, "status": {"devices": devices}});
+        let node = json!({"metadata": metadata, "spec": {"class": "gpu-worker"}, "status": {"devices": devices, "runs": true}});
         world.observe_node(from_value(node)?, Duration::ZERO);
         world.observe_lease(
             &from_value(json!({"metadata": metadata, "spec": {"renewTime": "2026-01-01T00:00:00.000000Z"}}))?,
@@ -137,18 +143,23 @@ fn rack(policy: &Value) -> Result<World> {
     Ok(world)
 }
 
-fn request(number: usize, job: &Job, now: Moment) -> Result<HatBinding> {
-    let metadata =
-        json!({"name": uid(number), "namespace": "default", "uid": uid(number), "creationTimestamp": now.wall});
+fn request(number: usize, rank: u32, job: &Job, now: Moment) -> Result<HatBinding> {
+    let uid = uid(number, rank);
+    let metadata = json!({"name": uid, "namespace": "default", "uid": uid, "creationTimestamp": now.wall});
     let wearer = json!({"spiffeID": format!("spiffe://cluster.local/people/{}", job.team)});
-    let spec = json!({"hat": "trainer", "wearer": wearer, "devices": [{"name": "gpu", "count": job.gpus}]});
+    let mut spec =
+        json!({"hat": "trainer", "wearer": wearer, "devices": [{"name": "gpu", "count": job.gpus_per_node()}]});
 
+    if job.nodes() > 1 {
+        let member = json!({"name": "job", "id": number.to_string(), "index": rank, "count": job.nodes()});
+        spec["run"] = json!({"image": "any", "size": "any", "command": ["train"], "batch": {"member": member, "multiNode": true}});
+    }
     Ok(from_value(json!({"metadata": metadata, "spec": spec}))?)
 }
 
 /// UIDs order the requests of one second.
-fn uid(job: usize) -> String {
-    format!("{job:06}")
+fn uid(job: usize, rank: u32) -> String {
+    format!("{job:06}.{rank}")
 }
 
 fn moment(second: i64) -> Result<Moment> {

@@ -2,7 +2,7 @@
 
 use std::ops::{Deref, DerefMut};
 
-use hatrack_pods::runs::{Programs, RunCluster};
+use hatrack_pods::runs::{Programs, RunCluster, Worker};
 use hatrack_pods::trials::Shared;
 use hatrack_testbed::{Cluster, Options};
 use serde_json::json;
@@ -57,10 +57,11 @@ impl Shared for Lab {
             lab.add_hat(name, spec, run);
         }
 
-        // Tests add the last four.
-        let names = hats.iter().map(|(name, ..)| *name).chain(["rich", "loader", "torch", "phone-tester"]);
+        // Tests fill these in.
+        let later = ["rich", "loader", "torch", "phone-tester", "notebook", "whole", "spread"];
+        let names = hats.iter().map(|(name, ..)| *name).chain(later);
         let wear = names.map(|name| format!("--wear {name}")).collect::<Vec<_>>().join(" ");
-        for name in ["rich", "loader", "torch", "phone-tester"] {
+        for name in later {
             lab.add_hat(name, &json!({}), &json!({}));
         }
         lab.add_person("ada", &wear, "plain").await;
@@ -87,6 +88,21 @@ impl Lab {
     /// Sends the next pods to one node.
     pub fn place_on(&self, node: u8) {
         self.admin(&format!("kubectl cordon node-{}; kubectl uncordon node-{node}", 3 - node));
+    }
+
+    /// Gives the second node an agent and an AMD card with 192 GiB, and lets both nodes take pods.
+    pub async fn add_machine(&self) -> Worker {
+        self.admin("kubectl uncordon node-1 node-2");
+
+        self.add_worker("mi300x-cpx").await
+    }
+
+    pub async fn remove_machine(&self, worker: Worker) {
+        self.until("admin", "kubectl get clusternodes -o 'jsonpath={..status.hats}'", |hats| !hats.contains("binding"))
+            .await;
+
+        drop(worker);
+        self.admin("kubectl delete clusternode node-2");
     }
 
     /// Submits a run of ada, and waits until its command has said `up`.

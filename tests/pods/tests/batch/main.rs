@@ -6,8 +6,10 @@ mod access;
 mod disk;
 mod doctor;
 mod failures;
+mod jobs;
 mod lab;
 mod phones;
+mod shares;
 mod training;
 mod usage;
 
@@ -41,6 +43,9 @@ fn main() -> ExitCode {
         doctor::ctrl_c_leaves_nothing,
         phones::runs_reach_their_own_phones_on_a_machine_outside_kubernetes,
         training::pytorch_resumes_on_the_other_node_with_the_same_weights,
+        shares::two_containers_have_one_card_while_a_third_waits_for_all_of_it,
+        jobs::ranks_start_and_end_together,
+        jobs::torchrun_reaches_the_weights_of_one_process,
         failures::reboot_keeps_the_work_and_a_lost_disk_the_outcome,
     ];
 

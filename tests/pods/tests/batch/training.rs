@@ -2,12 +2,13 @@
 
 use hatrack_pods::script;
 use hatrack_testbed::{Downloads, Image};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::lab::Lab;
 
-/// The image has only the C library. PyTorch comes as a data set, because it would not fit into the memory of two nodes.
-pub async fn pytorch_resumes_on_the_other_node_with_the_same_weights(lab: &mut Lab) {
+/// The `run` of a hat with PyTorch. The image has only the C library. PyTorch comes as a data set, because it would not fit into the memory of
+/// two nodes.
+pub async fn limits(lab: &Lab) -> Value {
     let torch = script("tests/pods/setup-torch", &[]).unwrap();
     let image = Image::new("localhost/torch:1", json!({"Env": ["PATH=/datasets/torch/bin"], "User": "1234"}));
     let downloads = Downloads::find().unwrap();
@@ -16,8 +17,11 @@ pub async fn pytorch_resumes_on_the_other_node_with_the_same_weights(lab: &mut L
     lab.add_claim("torch", torch.to_str().unwrap());
     let sizes = [json!({"name": "small", "cpu": 1, "memory": "2Gi"})];
     let datasets = [json!({"name": "torch", "claim": "torch"})];
-    let limits = json!({"images": ["localhost/torch:1"], "sizes": sizes, "datasets": datasets, "stopSeconds": 20, "cache": "Wearer"});
-    lab.add_hat("torch", &json!({}), &limits);
+    json!({"images": ["localhost/torch:1"], "sizes": sizes, "datasets": datasets, "stopSeconds": 20, "cache": "Wearer"})
+}
+
+pub async fn pytorch_resumes_on_the_other_node_with_the_same_weights(lab: &mut Lab) {
+    lab.add_hat("torch", &json!({}), &limits(lab).await);
     lab.admin(&format!("cp {}/../../k8s/runs/examples/train.py .", env!("CARGO_MANIFEST_DIR")));
 
     // The first run compiles the modules into the cache, so that the second has its term for the training.

@@ -1,9 +1,10 @@
 //! The invariants of fair sharing. They use the state of the cluster, and none of the rules' code.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use hatrack_api::hat_binding::Phase;
 use hatrack_api::hat_swap::{HatSwapSpec, Outcome};
+use hatrack_api::rank::job_of;
 use hatrack_api::{HatBinding, HatSwap};
 use hatrack_hats::Uid;
 use jiff::{SignedDuration, Timestamp};
@@ -60,7 +61,8 @@ fn keeps_its_limits(cluster: &Cluster, record: &HatSwapSpec, outcome: &Outcome) 
 
 /// No request that could take the same place is earlier in the order, and no wider one is passed without a reservation.
 fn comes_in_turn(cluster: &Cluster, binding: &HatBinding, node: &str) {
-    if is_reserved(binding) {
+    // A job has its turn with its first admission.
+    if is_reserved(binding) || ranks(cluster, binding).any(|rank| outcome(cluster, rank).is_some()) {
         return;
     }
 
@@ -73,7 +75,8 @@ fn comes_in_turn(cluster: &Cluster, binding: &HatBinding, node: &str) {
     for other in rivals().filter(could_use_the_node).filter(|other| turn(cluster, other) < turn(cluster, binding)) {
         let term =
             |request: &HatBinding| request.spec.term_seconds.or(cluster.hats[&request.spec.hat].spec.term_seconds);
-        let needs_no_more = count(other) <= count(binding)
+        let needs_no_more = !["slice", "sliver"].contains(&binding.spec.hat.as_str())
+            && count(other) <= count(binding)
             && size(other).0 <= size(binding).0
             && size(other).1 <= size(binding).1
             && term(other) <= term(binding);
@@ -93,7 +96,7 @@ fn comes_in_turn(cluster: &Cluster, binding: &HatBinding, node: &str) {
 fn serves_on(cluster: &Cluster, node: &str, request: &HatBinding) -> bool {
     let gpus = |binding: &HatBinding| -> usize {
         let own = worn(cluster, &binding.spec.wearer.spiffe_id).filter(|(other, _)| class(&other.spec.hat) == "gpu");
-        own.map(|(_, outcome)| outcome.devices.len()).sum()
+        own.map(|(_, outcome)| eighths(outcome)).sum()
     };
     let is_here = |binding: &&HatBinding| {
         let outcome = cluster.recorded.get(uid(binding)).filter(|it| it.phase.is_worn());
@@ -117,11 +120,32 @@ fn turn<'a>(cluster: &Cluster, binding: &'a HatBinding) -> (usize, Option<Timest
     let held = worn(cluster, wearer).filter(|(other, _)| class(&other.spec.hat) == wanted);
     let counted = held.filter(|(other, _)| !(has_starved && other.spec.hat == "serve"));
 
-    (counted.map(|(_, outcome)| outcome.devices.len()).sum(), admitted, created, uid(binding))
+    (counted.map(|(_, outcome)| eighths(outcome)).sum(), admitted, created, uid(binding))
+}
+
+/// The ranks of a job are all worn or none is, each on another node and until the same time.
+fn jobs_are_whole(cluster: &Cluster) {
+    for binding in waiting(cluster) {
+        assert!(
+            ranks(cluster, binding).all(|rank| outcome(cluster, rank).is_none()),
+            "the job of {} is partly admitted",
+            uid(binding)
+        );
+    }
+
+    for binding in cluster.bindings.values() {
+        let worn: Vec<&Outcome> = ranks(cluster, binding).filter_map(|rank| outcome(cluster, rank)).collect();
+        let nodes: BTreeSet<_> = worn.iter().map(|it| &it.node_name).collect();
+
+        assert_eq!(nodes.len(), worn.len(), "ranks share a node");
+        assert!(worn.iter().all(|it| it.expires_at == worn[0].expires_at), "ranks have different terms");
+    }
 }
 
 /// A request that fits a node waits only for a reservation.
 pub fn at_rest(cluster: &Cluster) {
+    jobs_are_whole(cluster);
+
     let reservations = || waiting(cluster).filter_map(|binding| binding.status.as_ref()?.reservation.as_ref());
     let is_open = |node: &&str| !is_cordoned(cluster, node) && reservations().all(|it| it.node_name != *node);
 
@@ -129,8 +153,8 @@ pub fn at_rest(cluster: &Cluster) {
         let (nodes, devices) = if binding.spec.hat == "test" { (&["phones"][..], 6) } else { (&ORDINARY[..], 4) };
 
         for node in nodes.iter().copied().filter(is_open) {
-            let taken: usize = cluster.machines[node].running.values().map(|hat| hat.devices.len()).sum();
-            let fits = taken + count(binding) <= devices && has_room(cluster, node, binding);
+            let taken: BTreeSet<_> = cluster.machines[node].running.values().flat_map(|hat| &hat.devices).collect();
+            let fits = taken.len() + count(binding) <= devices && has_room(cluster, node, binding);
             assert!(!fits, "{} waits although it fits {node}", uid(binding));
         }
     }
@@ -171,6 +195,23 @@ fn worn<'a>(cluster: &'a Cluster, wearer: &'a str) -> impl Iterator<Item = (&'a 
     let own = cluster.bindings.values().filter(move |binding| binding.spec.wearer.spiffe_id == wearer);
 
     own.filter_map(|binding| Some((binding, cluster.recorded.get(uid(binding)).filter(|it| it.phase.is_worn())?)))
+}
+
+/// None, unless the binding belongs to a multi-node job.
+fn ranks<'a>(cluster: &'a Cluster, binding: &HatBinding) -> impl Iterator<Item = &'a HatBinding> {
+    let job = job_of(binding);
+
+    cluster.bindings.values().filter(move |other| job.is_some() && job_of(other) == job)
+}
+
+/// `None` unless the hat is worn.
+fn outcome<'a>(cluster: &'a Cluster, binding: &HatBinding) -> Option<&'a Outcome> {
+    cluster.recorded.get(uid(binding)).filter(|it| it.phase.is_worn())
+}
+
+/// Each card has 8 GiB.
+fn eighths(outcome: &Outcome) -> usize {
+    outcome.devices.len() * outcome.share.map_or(8, |share| usize::try_from(share.bytes >> 30).unwrap())
 }
 
 fn class(hat: &str) -> &str {

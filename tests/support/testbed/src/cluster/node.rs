@@ -57,7 +57,8 @@ impl Node {
         self.namespaces.path(on_node)
     }
 
-    pub(super) async fn import(&self, image: Image) -> Result<()> {
+    /// Puts an image on this node alone.
+    pub async fn import(&self, image: Image) -> Result<()> {
         let archive = format!("/run/tmp/{}.tar", unique("image"));
         let mut import = self.command("ctr");
         import.args(["--namespace=k8s.io", "images", "import", &archive]);
