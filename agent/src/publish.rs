@@ -28,6 +28,7 @@ use crate::log::{FailureLog, chain};
 use crate::node_store::{CachedNode, NodeStore, path};
 use crate::observe::Observation;
 use crate::ownership::Ownership;
+use crate::shares::offers_shares;
 use crate::wear::WearStatus;
 
 /// Time between two looks at the host, and at the disk for the results of runs.
@@ -191,6 +192,7 @@ impl Publisher {
             worn: self.wear.borrow().worn.clone(),
             tunnel,
             lacks_disk: self.lacks_disk(),
+            offers_shares: offers_shares(&self.config),
             host,
             now: self.clock.now(),
             settled: Instant::now() >= self.settled_by,

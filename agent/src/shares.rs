@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use hatrack_api::share::KNOWN_TO_PLUGIN;
 use hatrack_discover::gauges::devices::DeviceGauges;
 use hatrack_discover::gauges::measurement::{DEVICE_MEMORY, Measurements, Quantity};
 use hatrack_discover::root::Root;
@@ -12,11 +13,17 @@ use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
+use crate::config::Config;
 use crate::node_store::CachedNode;
 use crate::observe::Observation;
 
 /// The names of the cards that use more memory than their shares add up to.
 pub type Overused = BTreeSet<String>;
+
+/// Whether the cards of this machine can be shared. The plugin for runs may be older than the agent.
+pub fn offers_shares(config: &Config) -> bool {
+    !config.runs || config.wear.holds.join(KNOWN_TO_PLUGIN).exists()
+}
 
 /// The bytes that the shares of each card add up to.
 pub fn sums(node: &CachedNode) -> BTreeMap<String, f64> {
@@ -122,5 +129,19 @@ mod tests {
 
         assert_eq!(count("gpu-0", 8.0, 8.0), 1);
         assert_eq!([count("gpu-0", 10.0, 10.0), count("gpu-0", 16.0, 8.0), count("gpu-1", 8.0, 8.0)], [0; 3]);
+    }
+
+    #[test]
+    fn a_machine_with_an_older_plugin_offers_no_shares() {
+        let holds = tempfile::tempdir().unwrap();
+        let mut config = Config::default();
+        config.wear.holds = holds.path().to_owned();
+        assert!(offers_shares(&config));
+
+        config.runs = true;
+        assert!(!offers_shares(&config));
+
+        std::fs::write(holds.path().join(KNOWN_TO_PLUGIN), "").unwrap();
+        assert!(offers_shares(&config));
     }
 }

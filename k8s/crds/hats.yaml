@@ -571,6 +571,8 @@ spec:
               rule: "!has(self.run) || !has(self.throttles) || !has(self.throttles.quorumGated) || !self.throttles.quorumGated || !((has(self.run.exec) && self.run.exec) || has(self.run.cache))"
             - message: "run.maxNodes needs requirements, which may be empty, and no phones: hatrack has to choose the machines of a job"
               rule: "!has(self.run) || !has(self.run.maxNodes) || self.run.maxNodes == 1 || (has(self.requirements) && (!has(self.requirements.devices) || self.requirements.devices.all(d, d.class != 'phone')))"
+            - message: "a hat with a share needs termSeconds: otherwise its cards could never be reserved for somebody who needs them whole"
+              rule: "!has(self.requirements) || !has(self.requirements.devices) || self.requirements.devices.all(d, !has(d.share)) || (has(self.termSeconds) && self.termSeconds > 0)"
             - message: "a hat with a port needs requirements: its service runs on a node"
               rule: "!has(self.port) || has(self.requirements)"
             - message: "a hat with a port needs maxWearers: 1, because its wearers would share one service"

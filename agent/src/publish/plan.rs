@@ -1,5 +1,6 @@
 //! Decides the next write to the ClusterNode. It has no I/O.
 
+use hatrack_api::cluster_node::Device;
 use hatrack_api::cluster_node::{Class, GpuAllocator, Tunnel, WornHat};
 use hatrack_api::{CLASS_LABEL, ClusterNode, ClusterNodeStatus, GROUP, VERSION};
 use hatrack_checks::condition::HostHealth;
@@ -24,6 +25,8 @@ pub struct Inputs<'a> {
     pub tunnel: Option<Tunnel>,
     /// Whether the disk for the results of runs is nearly full.
     pub lacks_disk: bool,
+    /// Not while the machine has a plugin for runs that would refuse the second container on a card.
+    pub offers_shares: bool,
     pub host: Option<HostHealth>,
     pub now: Timestamp,
     /// Whether `discovery.settle` is over: then silent sources no longer delay a write.
@@ -76,7 +79,9 @@ fn status_step(inputs: &Inputs, node: &ClusterNode, class: Class) -> Step {
     let declared = Declared { class, profile: inputs.config.profile };
     let name = &inputs.config.name;
     let desired = status::desired(name, observation.inventory(), node, worn, declared, inputs.host.clone(), inputs.now);
+    let offer = |device: &Device| if inputs.offers_shares { device.clone().offering_shares() } else { device.clone() };
     let desired = ClusterNodeStatus {
+        devices: Some(observation.inventory().devices.iter().map(offer).collect()),
         tunnel: inputs.tunnel.clone(),
         runs: inputs.config.runs.then_some(true),
         lacks_disk: inputs.lacks_disk.then_some(true),
@@ -148,6 +153,7 @@ mod tests {
             worn: Some(Vec::new()),
             tunnel: None,
             lacks_disk: false,
+            offers_shares: true,
             host: None,
             now,
             settled,
@@ -210,6 +216,7 @@ mod tests {
                 worn: Some(Vec::new()),
                 tunnel: None,
                 lacks_disk: false,
+                offers_shares: true,
                 host: None,
                 now: Timestamp::UNIX_EPOCH,
                 settled: true,

@@ -1,7 +1,7 @@
 //! The part of the ClusterNode's status that the agent owns.
 
 use hatrack_api::ClusterNodeStatus;
-use hatrack_api::cluster_node::{ClusterNode, ClusterNodeSpec, Device, Summary, WornHat, condition as kind};
+use hatrack_api::cluster_node::{ClusterNode, ClusterNodeSpec, Summary, WornHat, condition as kind};
 use hatrack_checks::condition::HostHealth;
 use hatrack_discover::condition::{self, Declared, UntimedCondition};
 use hatrack_discover::inventory::Inventory;
@@ -32,7 +32,7 @@ pub fn desired(
     ClusterNodeStatus {
         identity: Some(inventory.identity.clone()),
         system: Some(inventory.system.clone()),
-        devices: Some(inventory.devices.iter().cloned().map(Device::offering_shares).collect()),
+        devices: Some(inventory.devices.clone()),
         storage: Some(inventory.storage.clone()),
         interfaces: Some(inventory.interfaces.clone()),
         tunnel: None,

@@ -61,7 +61,8 @@ pub async fn run(options: &Release, printer: &Printer) -> anyhow::Result<Exit> {
 async fn select(cluster: &Cluster, namespace: &str, name: &str) -> anyhow::Result<Vec<HatBinding>> {
     let exact = cluster.existing_binding(namespace, name).await;
     let is_named = |binding: &HatBinding| {
-        Batch::of(binding).is_some_and(|it| it.member.name == name || it.member.full_name() == name)
+        Batch::of(binding)
+            .is_some_and(|it| it.member.name == name || it.member.full_name() == name || names_a_rank(it, name))
     };
 
     let mut named = Vec::new();
@@ -83,6 +84,13 @@ async fn select(cluster: &Cluster, namespace: &str, name: &str) -> anyhow::Resul
         .map(submission);
     named.retain(|binding| Some(submission(binding)) == best);
     Ok(named)
+}
+
+/// Any rank stands for its whole job, also one that is done.
+fn names_a_rank(batch: &Batch, name: &str) -> bool {
+    let ranks = batch.member.count.filter(|_| batch.multi_node).unwrap_or(0);
+
+    (0..ranks).any(|rank| format!("{}-{rank}", batch.member.name) == name)
 }
 
 /// Returns the seconds that a command has to save its work. The controller of runs then takes its hat off.

@@ -265,6 +265,9 @@ impl Submission<'_> {
             count => format!("{name} with {count} runs"),
         };
         self.printer.ok(&format!("{what} is queued, and no longer needs this computer"));
+        if self.batch.multi_node && self.batch.requeue > 0 {
+            self.printer.note("each rank goes on with its own working folder, so the others do not see a checkpoint that only rank 0 saves there");
+        }
         if hat.spec.needs_cosigners() {
             let count = self.made.borrow().len();
             self.printer.note(&format!("each of its {count} requests needs co-signers; `hatrack bindings` lists them"));

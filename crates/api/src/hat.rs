@@ -74,6 +74,9 @@ pub const MAX_DEVICES: i64 = 64;
 #[x_kube(validation = Rule::new("!has(self.run) || !has(self.run.maxNodes) || self.run.maxNodes == 1 || (has(self.requirements) && \
     (!has(self.requirements.devices) || self.requirements.devices.all(d, d.class != 'phone')))")
     .message("run.maxNodes needs requirements, which may be empty, and no phones: hatrack has to choose the machines of a job"))]
+#[x_kube(validation = Rule::new("!has(self.requirements) || !has(self.requirements.devices) || \
+    self.requirements.devices.all(d, !has(d.share)) || (has(self.termSeconds) && self.termSeconds > 0)")
+    .message("a hat with a share needs termSeconds: otherwise its cards could never be reserved for somebody who needs them whole"))]
 #[x_kube(validation = Rule::new("!has(self.port) || has(self.requirements)")
     .message("a hat with a port needs requirements: its service runs on a node"))]
 #[x_kube(validation = Rule::new("!has(self.port) || (has(self.maxWearers) && self.maxWearers == 1)")

@@ -11,6 +11,10 @@ pub const VARIABLE: &str = "HATRACK_SHARE_BYTES";
 #[doc(hidden)]
 pub const OVERUSED: &str = " uses more memory than its shares add up to";
 
+/// File among the holds of runs, by which the plugin says that it knows shares. No binding has this name.
+#[doc(hidden)]
+pub const KNOWN_TO_PLUGIN: &str = ".shares";
+
 /// The thousandths of a whole card.
 pub const WHOLE: usize = 1000;
 

@@ -7,7 +7,7 @@ use std::{fs, io};
 
 use hatrack_api::cluster_node::is_label;
 use hatrack_api::run::UNREGISTERED;
-use hatrack_api::share::Share;
+use hatrack_api::share::{KNOWN_TO_PLUGIN, Share};
 use hatrack_service::file::{self, MAX_SIZE};
 use serde::{Deserialize, Serialize};
 
@@ -32,6 +32,7 @@ impl Holds {
         fs::create_dir_all(&folder)?;
         // The agent is another user.
         fs::set_permissions(&folder, fs::Permissions::from_mode(0o755))?;
+        fs::write(folder.join(KNOWN_TO_PLUGIN), "")?;
         Ok(Self { folder })
     }
 

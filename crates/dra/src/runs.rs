@@ -204,7 +204,9 @@ mod tests {
     }
 
     fn count(folder: &TempDir, name: &str) -> usize {
-        fs::read_dir(folder.path().join(name)).map_or(0, Iterator::count)
+        let files = fs::read_dir(folder.path().join(name)).into_iter().flatten();
+
+        files.filter(|file| file.as_ref().unwrap().file_name() != hatrack_api::share::KNOWN_TO_PLUGIN).count()
     }
 
     #[test]

@@ -4,11 +4,13 @@
 //! `Quorum` comes after everything that would make co-signing pointless. Missing data holds a request. Rules apply when a hat is put on: lowering a
 //! limit takes no hat off.
 
-use hatrack_api::HatPolicySpec;
+use std::collections::HashSet;
+
 use hatrack_api::batch::waits_for_runs;
 use hatrack_api::hat_policy::throttle as default;
+use hatrack_api::{HatBinding, HatPolicySpec, rank};
 
-use crate::gangs::starting_with;
+use crate::gangs::{Gang, starting_with};
 use crate::objects::{created, status_of};
 use crate::placement::device_count;
 pub use crate::request::Limits;
@@ -103,21 +105,28 @@ fn max_bindings(request: &Request<'_>) -> Result<(), Held> {
         return Ok(());
     }
 
-    let order = (created(&request.binding.metadata), request.id.clone());
-    let waits = |id: &&Id| {
-        world.bound(id).is_some_and(|it| !status_of(it).phase.is_worn() && counts(&it.spec.hat) && !waits_for_runs(it))
-    };
-    let older = world.live_of_wearer.of(wearer).take_while(|key| **key < order).map(|(_, id)| id);
+    // A job has the place of its oldest rank, so that two whose requests alternate do not hold each other.
+    let key = |(id, binding): &(&Id, &HatBinding)| (created(&binding.metadata), (*id).clone());
+    let ranks = Gang::of(world, request.binding).map(|gang| gang.waiting).unwrap_or_default();
+    let order = ranks.iter().map(key).fold(key(&(request.id, request.binding)), Ord::min);
+
+    let older = world.live_of_wearer.of(wearer).take_while(|key| **key < order).filter_map(|(_, id)| world.bound(id));
+    let older = older.filter(|it| !status_of(it).phase.is_worn() && counts(&it.spec.hat) && !waits_for_runs(it));
     let enough = most.max(MAX_COUNTED);
-    let waiting = older.filter(waits).take(enough).count();
+    let mut jobs = HashSet::new();
+    let once = older.take(enough).filter(|it| rank::job_of(it).is_none_or(|job| jobs.insert(job)));
+    let waiting = once.map(|it| starting_with(world, it)).sum::<usize>().min(enough);
+
     let worn: usize = world.worn_by(wearer).filter(|(hat, _)| counts(hat)).map(|(_, holding)| holding.bindings).sum();
-    if worn + waiting < most {
+    if worn + waiting + ranks.len().max(1) <= most {
         return Ok(());
     }
 
     let count = if waiting == enough { format!("at least {enough}") } else { (worn + waiting).to_string() };
-    let message =
-        format!("{wearer} has {count} other live bindings, and HatPolicy default allows {most} (maxBindingsPerWearer)");
+    let of_job = if ranks.len() > 1 { format!(" beside the {} of this job", ranks.len()) } else { String::new() };
+    let message = format!(
+        "{wearer} has {count} other live bindings{of_job}, and HatPolicy default allows {most} (maxBindingsPerWearer)"
+    );
     Err(Held::new(Rule::MaxBindings, message))
 }
 

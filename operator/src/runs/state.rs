@@ -144,12 +144,27 @@ pub fn with_other_rank(binding: Option<&HatBinding>) -> String {
     }
 }
 
-/// The cause of such a rank if its command had ended before the signal. A kubelet can report that later than another does.
-pub fn before_other_rank(pod: &Pod, binding: Option<&HatBinding>) -> Option<String> {
-    let end = end_of_command(pod).filter(|_| was_created(pod, container::COMMAND))?;
-    let has_restarted = end.reason.as_deref() == Some("Unknown");
-    let is_own = report(pod).map_or(lacked_memory(pod) || has_restarted, |report| report.ending != Ending::Signalled);
+/// The true cause of a rank that has followed another at `stopped_at`, if it has one of its own. Its kubelet may have reported late that the
+/// command was over, or may never do so because the machine is down.
+pub fn before_other_rank(
+    cause: &str,
+    pod: &Pod,
+    stopped_at: Timestamp,
+    binding: Option<&HatBinding>,
+) -> Option<String> {
+    let was_told = cause.starts_with(STOPPED);
+    if was_told && is_working(pod) {
+        return Some(format!("{LOST}: its machine has not reported the end of the command"));
+    }
 
+    let end = end_of_command(pod).filter(|_| cause.contains(ANOTHER_RANK) && was_created(pod, container::COMMAND))?;
+    let is_own = match report(pod) {
+        Some(report) if report.ending == Ending::Signalled => {
+            was_told && report.at.is_some_and(|at| at < stopped_at.as_millisecond())
+        }
+        Some(_) => true,
+        None => lacked_memory(pod) || end.reason.as_deref() == Some("Unknown"),
+    };
     is_own.then(|| of_command(pod, end, binding))
 }
 
@@ -379,5 +394,27 @@ mod tests {
         assert_eq!(of(0, false, &ended(run_phones::INTERRUPTED), 1), Some(false));
         assert_eq!([0, 1].map(|code| of(code, true, &ended(0), 1)), [Some(false); 2]);
         assert_eq!([1, 30].map(|seconds| of(1, false, &running, seconds)), [None, Some(false)]);
+    }
+
+    #[test]
+    fn a_rank_that_was_stopped_has_its_own_cause_if_it_was_over_before_or_its_machine_is_down() {
+        let of = |state: Value| {
+            let status = json!({"containerStatuses": [{"name": "command", "containerID": "a", "state": state}]});
+            let pod = serde_json::from_value(json!({"metadata": {}, "status": status})).unwrap();
+
+            before_other_rank(&with_other_rank(None), &pod, Timestamp::from_second(1).unwrap(), None)
+        };
+        let reported = |ending, at| {
+            let report = Report { ending, code: 1, lost: 0, at: Some(at), detail: String::new() };
+            of(json!({"terminated": {"exitCode": report.exit_code(), "message": report.to_string()}}))
+        };
+
+        assert_eq!(reported(Ending::Signalled, 1001), None);
+        assert_eq!(of(json!({"terminated": {"exitCode": 137, "reason": "Error"}})), None);
+
+        assert_eq!(reported(Ending::Signalled, 999).unwrap(), SIGNALLED_BY_MACHINE);
+        assert_eq!(reported(Ending::Exited, 1001).unwrap(), COMMAND_ENDED);
+        assert!(of(json!({"terminated": {"exitCode": 255, "reason": "Unknown"}})).unwrap().starts_with(RESTARTED));
+        assert!(of(json!({"running": {}})).unwrap().starts_with(LOST));
     }
 }

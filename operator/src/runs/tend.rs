@@ -7,7 +7,6 @@
 use std::time::Duration;
 
 use hatrack_api::hat_binding::Phase;
-use hatrack_api::rank::ANOTHER_RANK;
 use hatrack_api::run::{self, Kind, annotation};
 use hatrack_api::{HatBinding, HatPolicy, HatSwap, SYSTEM_NAMESPACE, hat_policy};
 use hatrack_client::Decoded;
@@ -135,8 +134,8 @@ impl Run<'_> {
         }
 
         let cause = self.note(annotation::CAUSE).unwrap_or_default();
-        let followed = self.pod.as_ref().filter(|_| cause.contains(ANOTHER_RANK));
-        let own = followed.and_then(|pod| state::before_other_rank(pod, self.binding.as_ref()));
+        let own =
+            self.pod.as_ref().and_then(|pod| state::before_other_rank(cause, pod, ended_at, self.binding.as_ref()));
         let cause = own.as_deref().unwrap_or(cause);
         self.change_record(|record| outcome::complete(record, &self.job, self.pod.as_ref(), cause, ended_at)).await?;
         if is_fetched {

@@ -267,13 +267,15 @@ impl RunCluster {
         self.apply(&json!({"apiVersion": "v1", "kind": "List", "items": [json!(role), json!(binding)]}));
 
         let machine = machine_copy(fixture).unwrap();
+        machine.write("sys/class/dmi/id/product_uuid", "6f1c2a9e-4b7d-4e53-9a10-2c8d5e7f3b64").unwrap();
+
         let systemd = Manager::start().await;
         let kubeconfig = self.cluster.kubeconfig_for(&self.cluster.node_identity(&node.name()).unwrap()).unwrap();
         let hats = unique("hats");
+        let plugin = self.plugin_on(node, &hats).await;
         let agent = self.agent_on(node, &machine, &systemd, &kubeconfig, &hats);
 
         soon("the second agent", agent.ready()).await;
-        let plugin = self.plugin_on(node, &hats).await;
         self.add_device_nodes(node);
         Worker { _plugin: plugin, agent, machine, _systemd: systemd }
     }

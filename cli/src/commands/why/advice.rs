@@ -265,9 +265,9 @@ impl Advisor<'_> {
         let option = cluster_option(self.folder);
         let advice = |(node, fit): &NodeFit| match fit.as_ref().err()? {
             Misfit::Cordoned => Some(format!("{node} takes hats again after `hatrack node uncordon {node}{option}`")),
-            Misfit::Unusable { reason, .. } if reason == "NoShares" => {
-                Some(format!("upgrade the agent of {node}, which is too old for shares"))
-            }
+            Misfit::Unusable { reason, .. } if reason == "NoShares" => Some(format!(
+                "upgrade the agent of {node}, and start its new `hatrack-dra` if it takes runs: older ones know no shares"
+            )),
             Misfit::Unusable { reason, .. } if reason == "UnknownMemory" => None,
             Misfit::Unusable { .. } => {
                 Some(format!("repair the devices of {node}; `hatrack devices {node}{option}` shows what is wrong"))

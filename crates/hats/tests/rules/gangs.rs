@@ -105,6 +105,28 @@ fn the_limits_of_a_hat_count_all_ranks() {
 }
 
 #[test]
+fn two_jobs_whose_requests_alternate_take_the_limit_of_bindings_in_turn() {
+    let mut stage = rack(3);
+    stage.policy(json!({"throttles": {"maxBindingsPerWearer": 3}}));
+    let early = rank(&mut stage, "ann", 0, 3, 1);
+    let second = job(&mut stage, "ann", 3, 1);
+    for uid in &second {
+        stage.change(uid, |it| it.spec.run.as_mut().unwrap().batch.as_mut().unwrap().member.id = "1".to_owned());
+    }
+
+    let first = [early, rank(&mut stage, "ann", 1, 3, 1), rank(&mut stage, "ann", 2, 3, 1)];
+    after(&mut stage, 0);
+    assert_eq!([phases(&stage, &first), phases(&stage, &second)], [[Active; 3], [Pending; 3]]);
+    assert!(stage.held(&second[0]).unwrap().message.contains("3 other live bindings beside the 3 of this job"));
+
+    for uid in &first {
+        stage.delete(uid);
+    }
+    after(&mut stage, 0);
+    assert_eq!(phases(&stage, &second), [Active; 3]);
+}
+
+#[test]
 fn a_job_gets_a_reservation_on_each_machine_and_starts_in_time() {
     let mut stage = rack(3);
     for hours in [1, 2, 5] {

@@ -157,6 +157,10 @@ async fn run_needs_a_term_amounts_with_units_and_a_tunnel_for_phones() {
             "the only one in devices",
         ),
         (json!({"requirements": {"devices": [{"name": "a", "class": "gpu", "share": "8"}]}}), "devices[0].share"),
+        (
+            json!({"termSeconds": 0, "requirements": {"devices": [{"name": "a", "class": "gpu", "share": "1Gi"}]}}),
+            "a hat with a share needs termSeconds",
+        ),
         (json!({"cleanPhones": true}), "cleanPhones needs phones"),
         (json!({"run": builds("volume", json!("data"))}), "a build has no volume"),
         (json!({"run": builds("startSeconds", json!(1)), "requirements": {}}), "a hat for builds has no requirements"),

@@ -104,6 +104,17 @@ async fn a_drain_queues_all_again(lab: &mut Lab) {
     }
 }
 
+async fn any_name_releases_all(lab: &Lab) {
+    both_are_up(lab, "released", &format!("--requeue 1 -- {WAITS}")).await;
+    lab.expect("ada", "hatrack release released", 0, &["with all ranks of its job"]);
+    lab.ends("released", "Cancelled", &["the hat was taken off"]).await;
+
+    lab.up("halved", "spread --nodes 2 -- sh -c '[ $HATRACK_RANK = 1 ] || { echo up; sleep 3600; }'").await;
+    lab.until("admin", "kubectl get hatbindings -o name", |names| !names.contains("halved-1")).await;
+    lab.expect("ada", "hatrack release halved-1", 0, &[]);
+    lab.ends("halved", "Cancelled", &["rank 0: the hat was taken off"]).await;
+}
+
 async fn no_command_begins_unless_all_can(lab: &Lab) {
     let first = lab.cluster.nodes().next().unwrap();
     first.import(Image::busybox("localhost/half:1", &Downloads::find().unwrap()).unwrap()).await.unwrap();
@@ -127,12 +138,7 @@ pub async fn ranks_start_and_end_together(lab: &mut Lab) {
     the_first_failure_ends_all(lab).await;
     a_drain_queues_all_again(lab).await;
 
-    for (name, released) in [("released", "released"), ("halved", "halved-1")] {
-        both_are_up(lab, name, &format!("--requeue 1 -- {WAITS}")).await;
-        lab.expect("ada", &format!("hatrack release {released}"), 0, &["with all ranks of its job"]);
-        lab.ends(name, "Cancelled", &["the hat was taken off"]).await;
-    }
-
+    any_name_releases_all(lab).await;
     no_command_begins_unless_all_can(lab).await;
     lab.remove_machine(worker).await;
 }

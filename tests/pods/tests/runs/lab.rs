@@ -131,7 +131,9 @@ impl Lab {
     }
 
     pub fn holds(&self) -> usize {
-        fs::read_dir(self.cluster.path("/run/hatrack/holds")).unwrap().count()
+        let files = fs::read_dir(self.cluster.path("/run/hatrack/holds")).unwrap();
+
+        files.filter(|file| file.as_ref().unwrap().file_name() != hatrack_api::share::KNOWN_TO_PLUGIN).count()
     }
 }
 
