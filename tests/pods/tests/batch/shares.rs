@@ -21,10 +21,10 @@ pub async fn two_containers_have_one_card_while_a_third_waits_for_all_of_it(lab:
     let said = ["first", "second"]
         .map(|name| lab.expect("ada", &format!("hatrack logs {name} 2>/dev/null"), 0, &[" 53687091200\n"]));
     assert_eq!(said[0], said[1]);
-    lab.expect("bob", "hatrack devices node-2 -o wide", 0, &["notebook: ada 50Gi, ada 50Gi"]);
+    lab.expect("bob", "hatrack devices node-2 -o wide", 0, &["notebook: people/ada 50Gi, people/ada 50Gi"]);
 
-    // A third share would fit, but it comes later.
-    lab.expect("ada", &format!("hatrack submit whole --name all -- {HOLDS} && sleep 1"), 0, &[]);
+    // A third share would fit, but it is bob's turn.
+    lab.expect("bob", &format!("hatrack submit whole --name all -- {HOLDS}"), 0, &[]);
     lab.expect("ada", "hatrack submit notebook --name late -- true", 0, &[]);
     lab.until("ada", "hatrack why all || true", |text| text.contains("on node-2, which is reserved for it")).await;
 
@@ -44,9 +44,9 @@ pub async fn two_containers_have_one_card_while_a_third_waits_for_all_of_it(lab:
 
     lab.finish("first");
     lab.ends("first", "Succeeded", &[]).await;
-    lab.expect("ada", "hatrack runs all", 0, &["Queued"]);
+    lab.expect("bob", "hatrack runs all", 0, &["Queued"]);
     lab.finish("second");
-    lab.says("all", " whole\nup").await;
+    lab.until("bob", "hatrack logs all", |text| text.contains(" whole\nup")).await;
 
     lab.expect("ada", "hatrack runs late", 0, &["Queued"]);
     lab.finish("all");

@@ -12,7 +12,10 @@ pub async fn limits(lab: &Lab) -> Value {
     let torch = script("tests/pods/setup-torch", &[]).unwrap();
     let image = Image::new("localhost/torch:1", json!({"Env": ["PATH=/datasets/torch/bin"], "User": "1234"}));
     let downloads = Downloads::find().unwrap();
-    lab.cluster.import(image.copy("/", downloads.path("python"))).await.unwrap();
+
+    // The first line of `torchrun` names Python by its path on the host.
+    let image = image.copy("/", downloads.path("python")).link(torch.to_str().unwrap(), "/datasets/torch");
+    lab.cluster.import(image).await.unwrap();
 
     lab.add_claim("torch", torch.to_str().unwrap());
     let sizes = [json!({"name": "small", "cpu": 1, "memory": "2Gi"})];
