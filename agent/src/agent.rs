@@ -28,7 +28,8 @@ use crate::observe::{Activity, Observation, Observer, Outputs};
 use crate::ownership::Ownership;
 use crate::publish::{PublishStatus, Publisher};
 use crate::serve::View;
-use crate::shares;
+use crate::shares::Overused;
+use crate::shares::monitor::Monitor;
 use crate::state::writer::{self, SaveStatus};
 use crate::state::{State, StateFile};
 use crate::supervisor;
@@ -120,7 +121,7 @@ struct Wiring {
     certificate: watch::Sender<CertificateStatus>,
     claims: watch::Sender<Option<Claims>>,
     cleanup: watch::Sender<States>,
-    overused: watch::Sender<shares::Overused>,
+    overused: watch::Sender<Overused>,
 }
 
 impl Wiring {
@@ -227,8 +228,8 @@ impl Wiring {
         Wearer::new(&self.config, inputs, Arc::clone(&self.clock), self.wear.clone(), self.claims.clone())
     }
 
-    fn monitor(&self) -> shares::Monitor {
-        shares::Monitor {
+    fn monitor(&self) -> Monitor {
+        Monitor {
             root: self.config.root.clone(),
             period: self.config.nvml.interval.get(),
             node: self.node.subscribe(),

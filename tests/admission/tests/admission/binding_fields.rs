@@ -106,6 +106,11 @@ async fn command_is_the_wearers_and_only_a_verdict_can_drop_it() {
         ("output", json!("/etc"), "below the working folder"),
         ("files", json!({"sha256": "0".repeat(64), "bytes": 0}), "spec.run.files.bytes"),
         ("secrets", json!(["TOKEN"]), "need keep"),
+        (
+            "batch",
+            json!({"member": {"name": "a", "id": "0".repeat(32), "index": 2, "count": 2}, "multiNode": true}),
+            "index below its member.count",
+        ),
     ] {
         let mut wrong = run();
         wrong[field] = value;
