@@ -80,7 +80,7 @@ pub struct Submit {
 impl Submit {
     /// The index of each run: those of the array, or the ranks of the job. `None` if there is only the one run.
     pub fn indexes(&self) -> Option<Vec<u32>> {
-        let ranks = self.nodes.filter(|nodes| *nodes > 1).map(|nodes| (0..nodes).collect());
+        let ranks = self.nodes.map(|nodes| (0..nodes).collect());
 
         ranks.or_else(|| self.array.as_ref().map(|all| all.iter().copied().collect()))
     }

@@ -65,7 +65,7 @@ pub async fn run(options: &Submit, printer: &Printer) -> anyhow::Result<Exit> {
 
     let mut batch = Batch::default();
     batch.member = Member::new(name(options), Uuid::new_v4().simple().to_string(), count);
-    batch.multi_node = options.nodes.is_some_and(|nodes| nodes > 1);
+    batch.multi_node = options.nodes.is_some();
     batch.requeue = options.requeue;
     batch.after = earlier::awaited(&cluster, options, &request, printer).await?;
     let sources = earlier::sources(&cluster, options, &hat, &request, &batch.after, &indexes).await?;
@@ -265,7 +265,7 @@ impl Submission<'_> {
             count => format!("{name} with {count} runs"),
         };
         self.printer.ok(&format!("{what} is queued, and no longer needs this computer"));
-        if self.batch.multi_node && self.batch.requeue > 0 {
+        if self.batch.multi_node && self.batch.requeue > 0 && self.indexes.len() > 1 {
             self.printer.note("each rank goes on with its own working folder, so the others do not see a checkpoint that only rank 0 saves there");
         }
         if hat.spec.needs_cosigners() {

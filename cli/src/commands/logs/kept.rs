@@ -75,7 +75,9 @@ pub async fn show(
 /// Says where the logs of the other ranks of a job are, above all that of the one which has ended it.
 fn name_other_ranks(record: &Record, asked: &str, printer: &Printer) {
     let job = &record.member.name;
-    let Some(own) = record.member.index.filter(|_| record.rank.is_some()) else { return };
+    let Some(own) = record.member.index.filter(|_| record.rank.is_some() && record.member.count > Some(1)) else {
+        return;
+    };
 
     match record.cause.as_deref().and_then(job::blamed_rank).filter(|blamed| *blamed != own) {
         Some(blamed) => printer

@@ -156,12 +156,12 @@ pub async fn torchrun_reaches_the_weights_of_one_process(lab: &mut Lab) {
     lab.ends("two", "Succeeded", &["node-1", "node-2"]).await;
     lab.expect("ada", "hatrack logs two-1", 0, &["process 1 of 2 begins at step 0"]);
 
-    lab.expect("ada", &format!("hatrack submit spread --name one {train}"), 0, &[]);
+    lab.expect("ada", &format!("hatrack submit spread --nodes 1 --name one {train}"), 0, &[]);
     lab.ends("one", "Succeeded", &[]).await;
     lab.expect("ada", "hatrack logs one", 0, &["process 0 of 1 begins", "saved step 200"]);
 
     let [one, two]: [Vec<f64>; 2] =
-        ["one", "two-0"].map(|name| serde_json::from_str(&lab.fetched(name, "weights.json")).unwrap());
+        ["one-0", "two-0"].map(|name| serde_json::from_str(&lab.fetched(name, "weights.json")).unwrap());
     assert_eq!((one.len(), two.len()), (321, 321));
     assert!(one.iter().zip(&two).all(|(one, two)| (one - two).abs() < 1e-5), "{one:?}\n{two:?}");
     lab.remove_machine(worker).await;

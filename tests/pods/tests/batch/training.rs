@@ -6,15 +6,18 @@ use serde_json::{Value, json};
 
 use crate::lab::Lab;
 
-/// The `run` of a hat with PyTorch. The image has only the C library. PyTorch comes as a data set, because it would not fit into the memory of
+/// The `run` of a hat with PyTorch. The image has only the C library and a shell. PyTorch comes as a data set, because it would not fit into the memory of
 /// two nodes.
 pub async fn limits(lab: &Lab) -> Value {
     let torch = script("tests/pods/setup-torch", &[]).unwrap();
     let image = Image::new("localhost/torch:1", json!({"Env": ["PATH=/datasets/torch/bin"], "User": "1234"}));
     let downloads = Downloads::find().unwrap();
 
-    // The first line of `torchrun` names Python by its path on the host.
-    let image = image.copy("/", downloads.path("python")).link(torch.to_str().unwrap(), "/datasets/torch");
+    // `torchrun` is a script of the shell, which names Python by its path on the host.
+    let image = image
+        .copy("/", downloads.path("python"))
+        .copy("/bin/sh", downloads.busybox())
+        .link(torch.to_str().unwrap(), "/datasets/torch");
     lab.cluster.import(image).await.unwrap();
 
     lab.add_claim("torch", torch.to_str().unwrap());
