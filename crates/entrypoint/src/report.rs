@@ -56,7 +56,7 @@ pub struct Report {
     pub lost: u64,
     /// When the command has ended, in milliseconds since 1970. The seconds of Kubernetes do not tell which rank of a job was the first.
     pub at: Option<i64>,
-    /// Why the command could not start.
+    /// Why the command has not started.
     pub detail: String,
 }
 

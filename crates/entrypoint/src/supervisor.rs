@@ -39,7 +39,9 @@ pub fn run(options: Options, words: &[OsString]) -> Report {
 
     let ranks = match options.is_rank.then(|| await_ranks(options)).transpose() {
         Ok(ranks) => ranks,
-        Err(ending) => return not_started(ending, "it could not wait for the other ranks".to_owned()),
+        Err(ending) => {
+            return not_started(ending, "the command had not begun, and was waiting for the other ranks".to_owned());
+        }
     };
     supervise(options, words, ranks.as_deref()).unwrap_or_else(|reason| not_started(Ending::NotStarted, reason))
 }

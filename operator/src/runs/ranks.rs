@@ -8,6 +8,7 @@ use hatrack_api::rank::{self, Rank};
 use hatrack_api::run;
 use hatrack_entrypoint::{file, folder};
 use hatrack_store::id::Id;
+use jiff::Timestamp;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
@@ -25,6 +26,15 @@ const RANK_LABEL: &str = "society.zeta.io/rank";
 
 /// Annotation of a pod with the addresses of all ranks.
 const ADDRESSES: &str = "society.zeta.io/rank-addresses";
+
+/// Annotations of a pod with the time at which it got the addresses, and with a number that changes for a while after that.
+const SIGNALLED_AT: &str = "society.zeta.io/signalled-at";
+const REMINDER: &str = "society.zeta.io/reminder";
+
+/// A kubelet misses the change of an annotation if it is just refreshing the pod's volumes, and then looks again only after a minute. Each
+/// further change makes it look at once.
+const REMINDER_SECONDS: i64 = 2;
+const REMINDERS: i64 = 15;
 
 /// Annotation of a Job that has to end because of another rank.
 pub const STOP: &str = "society.zeta.io/stop";
@@ -71,17 +81,25 @@ impl Membership {
     }
 
     /// The annotation that lets a command begin, or what the ranks still wait for.
-    pub fn start_signal(&self, pods: &[Pod]) -> Result<Value, String> {
+    pub fn start_signal(&self, pods: &[Pod], now: Timestamp) -> Result<Value, String> {
         let all =
             addresses(pods, self.rank.count).map_err(|rank| format!("{} {rank} to start", rank::WAITS_FOR_RANK))?;
 
-        Ok(json!({ADDRESSES: all}))
+        Ok(json!({ADDRESSES: all, SIGNALLED_AT: now, REMINDER: "0"}))
     }
 }
 
 /// Whether the command in the pod of a rank was allowed to begin.
 pub fn has_begun(pod: &Pod) -> bool {
     pod.annotations().contains_key(ADDRESSES)
+}
+
+/// The annotation that reminds the kubelet of the addresses now. `None` when there have been enough.
+pub fn reminder(pod: &Pod, now: Timestamp) -> Option<(&'static str, String)> {
+    let signalled_at: Timestamp = pod.annotations().get(SIGNALLED_AT)?.parse().ok()?;
+    let number = now.duration_since(signalled_at).as_secs() / REMINDER_SECONDS;
+
+    (0..=REMINDERS).contains(&number).then(|| (REMINDER, number.to_string()))
 }
 
 /// The addresses of all ranks, or the first rank that is not ready. One that has begun may have ended already.
@@ -143,5 +161,17 @@ mod tests {
         let mut quick = pod(0, "terminated");
         quick.annotations_mut().insert(ADDRESSES.to_owned(), "a b".to_owned());
         assert_eq!(addresses(&[quick, pod(1, "running")], 2).unwrap(), "a b");
+    }
+
+    #[test]
+    fn the_kubelet_is_reminded_every_two_seconds_for_half_a_minute() {
+        let mut pod = pod(0, "running");
+        assert_eq!(reminder(&pod, Timestamp::UNIX_EPOCH), None);
+
+        pod.annotations_mut().insert(SIGNALLED_AT.to_owned(), Timestamp::UNIX_EPOCH.to_string());
+        let after = |seconds| {
+            reminder(&pod, Timestamp::from_second(seconds).unwrap()).map(|(_, number)| number).unwrap_or_default()
+        };
+        assert_eq!([1, 2, 3, 31, 32].map(after), ["0", "1", "1", "15", ""]);
     }
 }

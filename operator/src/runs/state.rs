@@ -297,16 +297,17 @@ fn trouble(binding: Option<&HatBinding>) -> Option<&Condition> {
 fn of_report(report: &Report) -> Option<String> {
     const REMOVE: &str = "`hatrack runs remove` frees the room of ended runs";
 
-    Some(match report.ending {
+    let cause = match report.ending {
         Ending::Exited => return None,
-        Ending::NotStarted => format!("the command could not start: {}", report.detail),
+        Ending::NotStarted => return Some(format!("the command could not start: {}", report.detail)),
         Ending::Term => TERM_ENDED.to_owned(),
         Ending::Released => TAKEN_OFF.to_owned(),
         Ending::Signalled => SIGNALLED_BY_MACHINE.to_owned(),
         Ending::TooLarge => "its files have outgrown the disk of its size; `--size` chooses a larger size".to_owned(),
         Ending::DiskFull => format!("the disk of its machine is full; {REMOVE}"),
         Ending::ShareUsed => format!("its wearer has used up its share of the machine's disk; {REMOVE}"),
-    })
+    };
+    Some(if report.detail.is_empty() { cause } else { format!("{cause}; {}", report.detail) })
 }
 
 /// Why the command has not started, as far as the pod says.
@@ -416,5 +417,12 @@ mod tests {
         assert_eq!(reported(Ending::Exited, 1001).unwrap(), COMMAND_ENDED);
         assert!(of(json!({"terminated": {"exitCode": 255, "reason": "Unknown"}})).unwrap().starts_with(RESTARTED));
         assert!(of(json!({"running": {}})).unwrap().starts_with(LOST));
+    }
+
+    #[test]
+    fn a_rank_says_if_its_command_has_never_begun() {
+        let report = Report { ending: Ending::Term, code: 128, lost: 0, at: None, detail: "not begun".to_owned() };
+
+        assert_eq!(of_report(&report).unwrap(), format!("{TERM_ENDED}; not begun"));
     }
 }

@@ -280,7 +280,14 @@ impl Run<'_> {
                 return Ok(WHILE_STARTING);
             }
             self.change_record(|record| outcome::advance(record, &self.job, Some(pod))).await?;
-            return Ok(self.until(self.origin.expires_at));
+
+            let Some((name, value)) = ranks::reminder(pod, self.now) else {
+                return Ok(self.until(self.origin.expires_at));
+            };
+            if pod.annotations().get(name) != Some(&value) {
+                self.requests.annotate(pod, json!({name: value})).await?;
+            }
+            return Ok(WHILE_STARTING);
         }
 
         self.name_stores().await?;
@@ -308,7 +315,7 @@ impl Run<'_> {
             return Ok(None);
         };
 
-        match membership.start_signal(&self.requests.list(&membership.pods()).await?) {
+        match membership.start_signal(&self.requests.list(&membership.pods()).await?, self.now) {
             Ok(signal) => self.requests.annotate(pod, signal).await.map(|_| None),
             Err(waits) => Ok(Some(waits)),
         }

@@ -1,6 +1,6 @@
 //! Why no machine can take a request, however long it waits.
 
-use hatrack_api::cluster_node::DeviceClass;
+use hatrack_api::cluster_node::{Device, DeviceClass, HealthState};
 use hatrack_api::hat_policy::throttle::MAX_BINDINGS_PER_WEARER;
 use hatrack_api::rank::{self, Rank};
 use hatrack_api::resources::Resources;
@@ -105,11 +105,14 @@ fn lasting_misfit(world: &World, demand: &Demand<'_>, node: &NodeView) -> Option
     }
     node.node.status.as_ref()?.devices.as_ref()?;
 
+    let never_tells_its_memory = |device: &Device| {
+        demand.requirements.share().is_some() && device.health.state == HealthState::Ready && device.memory().is_none()
+    };
     let may_be_mended = |class: DeviceClass| {
         let present = || node.devices().iter().filter(move |device| device.class == class);
         let requests = demand.requirements.spec().devices.iter().filter(|request| request.class == class);
         let wanted: i64 = requests.map(|request| request.count.unwrap_or(1)).sum();
-        present().any(|device| demand.requirements.obstacle(device).is_some())
+        present().any(|device| demand.requirements.obstacle(device).is_some() && !never_tells_its_memory(device))
             && i64::try_from(present().count()).is_ok_and(|all| all >= wanted)
     };
 

@@ -140,7 +140,14 @@ fn a_share_needs_a_new_agent_a_large_enough_card_and_fair_sharing() {
         "no machine fits (0/1 nodes: 1 gpu has 6Gi of memory (needs 8Gi))"
     );
 
+    stage.node(
+        "gpu-1",
+        json!([{"name": "gpu-0", "class": "gpu", "health": {"state": "Ready", "reason": "DriverBound"}}]),
+    );
+    assert!(placement::never(&stage.world, &uid, stage.now).unwrap().contains("UnknownMemory"));
+
     stage.node("gpu-1", gpus(&["24Gi"]));
+    assert_eq!(placement::never(&stage.world, &uid, stage.now), None, "its agent may be upgraded");
     after(&mut stage, 0);
     assert_eq!(stage.held(&uid).unwrap().message, "0/1 nodes: 1 has no usable gpu (NoShares)");
 
