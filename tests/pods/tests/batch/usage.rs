@@ -190,7 +190,7 @@ pub async fn release_gives_all_processes_time_to_save(lab: &mut Lab) {
         "ada",
         "hatrack release nothing slow",
         1,
-        &["no binding `nothing`", "1 of its 6 requests worn", "up to 120 s"],
+        &["no binding `nothing`", "1 of its requests had their hats, and 5 were waiting", "up to 120 s"],
     );
     lab.ends("slow", "3 Cancelled", &["the hat was taken off", "withdrawn before the command has started"]).await;
     assert_eq!(lab.fetched("slow-0", "ckpt"), "last");
