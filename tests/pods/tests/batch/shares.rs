@@ -10,10 +10,12 @@ const HOLDS: &str = "sh -c 'exec 3</dev/kfd; echo $HATRACK_DEVICES ${HATRACK_SHA
 
 pub async fn two_containers_have_one_card_while_a_third_waits_for_all_of_it(lab: &mut Lab) {
     let worker = lab.add_machine().await;
+    // The machine has one core, on which three shares must fit.
+    let run = json!({"sizes": [{"name": "small", "cpu": "100m", "memory": "400Mi"}]});
     let mut card = json!({"name": "gpu", "class": "gpu", "selectors": ["device.attributes.vendor == 'amd'"]});
-    lab.add_hat("whole", &json!({"requirements": {"devices": [card]}}), &json!({}));
+    lab.add_hat("whole", &json!({"requirements": {"devices": [card]}}), &run);
     card["share"] = json!("50Gi");
-    lab.add_hat("notebook", &json!({"requirements": {"devices": [card]}}), &json!({}));
+    lab.add_hat("notebook", &json!({"requirements": {"devices": [card]}}), &run);
 
     for name in ["first", "second"] {
         lab.up(name, &format!("notebook -- {HOLDS}")).await;
