@@ -2,11 +2,14 @@
 
 mod agents;
 mod build;
+mod companions;
 mod devices;
 mod doctor;
 mod export;
 mod hats;
+pub mod help;
 mod history;
+mod kubeconfig;
 mod machines;
 mod manifests;
 mod node;
@@ -29,11 +32,13 @@ use clap::{Parser, Subcommand, ValueEnum};
 
 pub use self::agents::{Agents, Probe, Signal, Signals};
 pub use self::build::Build;
+pub use self::companions::Companion;
 pub use self::devices::Devices;
 pub use self::doctor::Doctor;
 pub use self::export::{Diff, Export};
 pub use self::hats::{Bindings, Cosign, Graph, Hats, IdentityOptions, Plan, Release, Schedule, Verdict, Why};
 pub use self::history::{History, HistoryFilter};
+pub use self::kubeconfig::Kubeconfig;
 pub use self::machines::{Discover, Nodes, Order, Phones, Register, Top, Try};
 pub use self::manifests::{Component, Manifests};
 pub use self::node::{Node, NodeVerb, OneNode, Remove};
@@ -59,9 +64,10 @@ const EXIT_CODES: &str = "\
 Exit codes: 0 success, 1 the answer is no, 2 error.
 Data goes to stdout, everything else to stderr.";
 
-/// Manage the machines of a cluster and the hats that are worn on them.
+/// Share the GPUs, phones and accelerators of a cluster, and manage its machines.
 ///
-/// The cluster is the one of the kubeconfig, or a folder of manifests (`--cluster DIR`). `hatrack try` needs no cluster.
+/// A hat is a role that you wear for a limited time. It gives you devices and permissions. Commands use the cluster of your kubeconfig, or
+/// a folder of manifests with `--cluster DIR`. To see how it works without a cluster, run `hatrack try --rack`.
 #[derive(Debug, Parser)]
 #[command(name = "hatrack", version, after_help = EXIT_CODES, max_term_width = 100)]
 pub struct Arguments {
@@ -137,6 +143,9 @@ pub enum Command {
     Mcp(Mcp),
     Init(Init),
     Manifests(Manifests),
+    Kubeconfig(Kubeconfig),
+    #[command(flatten)]
+    Companion(Companion),
     Completions(Completions),
     Manual(Manual),
     #[cfg(target_os = "linux")]

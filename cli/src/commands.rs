@@ -5,6 +5,7 @@ mod agents;
 mod bindings;
 mod borrow;
 mod build;
+mod companion;
 mod completions;
 mod cosign;
 mod devices;
@@ -18,6 +19,7 @@ mod graph;
 mod hats;
 mod history;
 mod init;
+mod kubeconfig;
 mod list;
 mod logs;
 mod manifests;
@@ -105,6 +107,8 @@ pub fn run(command: Command, printer: &Printer) -> anyhow::Result<ExitCode> {
         Command::Mcp(options) => block_on(mcp::run(&options)),
         Command::Init(options) => init::run(&options, printer),
         Command::Manifests(options) => manifests::run(&options, printer),
+        Command::Kubeconfig(options) => block_on(kubeconfig::run(&options, printer)),
+        Command::Companion(companion) => companion::run(&companion, printer),
         Command::Completions(options) => completions::run(&options, printer),
         Command::Manual(options) => manual::run(&options, printer),
         // Without a runtime, because NVML may never return.

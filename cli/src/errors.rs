@@ -22,7 +22,7 @@ pub fn report(error: &anyhow::Error, printer: &Printer) -> Exit {
     if error.downcast_ref().is_some_and(OutputError::is_closed_pipe) {
         return Exit::Success;
     }
-    printer.labelled(style::ERROR.bold(), "error:", &error.to_string());
+    printer.error(&error.to_string());
     let mut previous = error.to_string();
     for cause in error.chain().skip(1).map(ToString::to_string) {
         // Some libraries repeat the message of the source.

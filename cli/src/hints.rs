@@ -27,14 +27,14 @@ pub fn cluster_options(options: &ClusterOptions) -> String {
     context.unwrap_or_else(|| cluster_option(options.cluster.as_deref()))
 }
 
-/// How to create the default policy and the first hats.
+/// How to create the default policy and the built-in hats.
 pub fn create_first_hats(folder: Option<&Path>) -> String {
     let command = match folder {
         Some(_) => format!("hatrack init{}", cluster_option(folder)),
         // `apply` would revert the changes of people in those that exist.
         None => "hatrack manifests limits hats | kubectl create -f -".to_owned(),
     };
-    format!("run `{command}` to create the default policy and the first hats")
+    format!("run `{command}` to create the default policy and the built-in hats")
 }
 
 #[cfg(test)]

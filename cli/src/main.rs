@@ -9,6 +9,7 @@
 //! | `cluster` | reads and writes a cluster in Kubernetes or in a folder |
 //! | `export` | the hats of a cluster, for `export` and `diff` |
 //! | `history` | merges records, Events and proposals, and sums the hours of devices |
+//! | `kubeconfig` | makes a key and a certificate, and the kubeconfig with them |
 //! | `live` | follows a cluster for `top` and `mcp` |
 //! | `reading` | shows the last known state while the API server is away |
 //! | `ops` | reaches machines that take orders, and signs |
@@ -28,6 +29,7 @@ mod forecast;
 mod hints;
 mod history;
 mod identity;
+mod kubeconfig;
 mod live;
 mod machine;
 mod manifests;
@@ -44,7 +46,7 @@ mod view;
 
 use std::process::ExitCode;
 
-use clap::Parser;
+use clap::FromArgMatches;
 
 use crate::args::Arguments;
 use crate::output::Printer;
@@ -52,7 +54,8 @@ use crate::output::Printer;
 fn main() -> ExitCode {
     // First, because options can name a time of today.
     let clock = clock::init();
-    let arguments = Arguments::try_parse().unwrap_or_else(|error| args::slurm::explained(error).exit());
+    let parsed = args::help::command().try_get_matches().and_then(|matches| Arguments::from_arg_matches(&matches));
+    let arguments = parsed.unwrap_or_else(|error| args::slurm::explained(error).exit());
     let printer = Printer::new(arguments.color.into());
     #[cfg(target_os = "macos")]
     allow_more_files();

@@ -2,7 +2,9 @@
 
 mod yaml;
 
+use std::collections::VecDeque;
 use std::io::{self, IsTerminal, Write};
+use std::sync::{Mutex, PoisonError};
 
 use anstream::{AutoStream, ColorChoice};
 use anstyle::Style;
@@ -42,17 +44,38 @@ pub mod style {
     }
 }
 
+/// Most bytes of output that a quiet printer keeps.
+const MAX_WITHHELD: usize = 64 << 10;
+
 /// Writes to stdout and stderr, with colours if they are wanted.
 #[derive(Debug)]
 pub struct Printer {
     color: ColorChoice,
     /// Maximum width of tables. Unlimited if absent.
     pub width: Option<usize>,
+    /// With `--quiet`, the end of what would have gone to stderr. It is printed before the first failure.
+    withheld: Option<Mutex<VecDeque<u8>>>,
 }
 
 impl Printer {
     pub fn new(color: ColorChoice) -> Self {
-        Self { color, width: width() }
+        Self { color, width: width(), withheld: None }
+    }
+
+    /// A printer that withholds reports of progress and success, if `is_quiet`.
+    pub fn quiet(&self, is_quiet: bool) -> Self {
+        Self { color: self.color, width: self.width, withheld: is_quiet.then(Mutex::default) }
+    }
+
+    /// Keeps the output of a command for the case that it fails. Returns `false` if the caller has to show it.
+    pub fn withhold(&self, output: &[u8]) -> bool {
+        let Some(withheld) = &self.withheld else { return false };
+        let mut withheld = withheld.lock().unwrap_or_else(PoisonError::into_inner);
+
+        withheld.extend(output);
+        let excess = withheld.len().saturating_sub(MAX_WITHHELD);
+        withheld.drain(..excess);
+        true
     }
 
     /// Whether to use colours on stdout.
@@ -62,6 +85,13 @@ impl Printer {
             choice => choice,
         };
         choice != ColorChoice::Never
+    }
+
+    pub fn show_withheld(&self) {
+        if let Some(withheld) = &self.withheld {
+            let output = std::mem::take(&mut *withheld.lock().unwrap_or_else(PoisonError::into_inner));
+            _ = io::stderr().write_all(&Vec::from(output));
+        }
     }
 
     /// Writes data to stdout and flushes it.
@@ -86,6 +116,13 @@ impl Printer {
 
     /// Writes a line with a coloured label to stderr. The text is cleaned, because it may quote others.
     pub fn labelled(&self, style: Style, label: &str, text: &str) {
+        if !self.withhold(format!("{label} {}\n", clean_lines(text)).as_bytes()) {
+            self.always(style, label, text);
+        }
+    }
+
+    /// The same even if the printer is quiet, for what the user may have to act on.
+    pub fn always(&self, style: Style, label: &str, text: &str) {
         self.message(&format!("{} {}", paint(style, label), clean_lines(text)));
     }
 
@@ -94,15 +131,20 @@ impl Printer {
     }
 
     pub fn no(&self, text: &str) {
-        self.labelled(style::ERROR, "no:", text);
+        self.show_withheld();
+        self.always(style::ERROR, "no:", text);
+    }
+
+    pub fn error(&self, text: &str) {
+        self.always(style::ERROR.bold(), "error:", text);
     }
 
     pub fn note(&self, text: &str) {
-        self.labelled(style::WARNING, "note:", text);
+        self.always(style::WARNING, "note:", text);
     }
 
     pub fn hint(&self, text: &str) {
-        self.labelled(style::HINT, "hint:", text);
+        self.always(style::HINT, "hint:", text);
     }
 }
 

@@ -1,4 +1,4 @@
-//! The default policy, the first hats, and two hats for `hatrack try`.
+//! The default policy, the built-in hats, and two hats for `hatrack try`.
 
 use hatrack_api::cluster_node::DeviceClass;
 use hatrack_api::hat::{DeviceRequest, Requirements, Succession, SuccessionPolicy};

@@ -25,6 +25,7 @@ pub mod resources;
 pub mod runs;
 pub mod screen;
 pub mod signals;
+pub mod suggestions;
 pub mod table;
 pub mod tokens;
 pub mod transitions;

@@ -5,7 +5,10 @@
 
 mod golden {
     mod agents;
+    mod build;
     mod clock;
+    mod companions;
+    mod demo;
     mod device_counts;
     mod devices;
     mod doctor;

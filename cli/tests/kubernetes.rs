@@ -4,6 +4,8 @@
 
 #[path = "kubernetes/hats.rs"]
 mod hats;
+#[path = "kubernetes/kubeconfig.rs"]
+mod kubeconfig;
 #[path = "kubernetes/last_known.rs"]
 mod last_known;
 #[path = "kubernetes/live.rs"]

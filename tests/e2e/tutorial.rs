@@ -32,7 +32,7 @@ struct Terminal {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn tutorial_works_as_written() {
-    if !hatrack_fixtures::is_root("systemd") || !hatrack_fixtures::has(&["openssl", "systemctl"]) {
+    if !hatrack_fixtures::is_root("systemd") || !hatrack_fixtures::has(&["systemctl"]) {
         return;
     }
     let (plane, manager) =
@@ -83,7 +83,6 @@ impl Terminal {
             symlink(program(name).unwrap(), bin.join(name)).unwrap();
         }
         symlink(kubectl().unwrap(), bin.join("kubectl")).unwrap();
-        symlink(format!("{REPOSITORY}/packages"), folder.path().join("packages")).unwrap();
         let (config, bus) = (units.ancestors().nth(2).unwrap(), manager.bus());
         let node = format!(
             "export XDG_CONFIG_HOME='{}' XDG_RUNTIME_DIR='{}' DBUS_SESSION_BUS_ADDRESS='{bus}' SYSTEMCTL_FORCE_BUS=1\n\

@@ -1,9 +1,10 @@
 //! `hatrack build`.
 
+use std::env::VarError;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 use hatrack_api::build::{MAX_TAG, Platform, TAG};
 use hatrack_api::run::Variable;
 use regex::Regex;
@@ -32,7 +33,7 @@ pub struct Build {
     #[arg(short, long, value_name = "NAME[:TAG]", value_parser = tag, required_unless_present = "check")]
     pub tag: Vec<String>,
 
-    /// The Dockerfile [default: CONTEXT/Dockerfile]
+    /// The Dockerfile, or `-` for stdin; if the default is missing, `dockerfile` or `Containerfile` is used [default: CONTEXT/Dockerfile]
     #[arg(short, long, value_name = "PATH")]
     pub file: Option<PathBuf>,
 
@@ -40,10 +41,10 @@ pub struct Build {
     #[arg(long, value_name = "STAGE")]
     pub target: Option<String>,
 
-    /// Set a build argument; everybody who may read bindings can read it
-    #[arg(long, value_name = "NAME=VALUE", value_parser = variable)]
+    /// Set a build argument, by default to the variable of your shell; everybody who may read bindings can read it
+    #[arg(long, value_name = "NAME[=VALUE]", value_parser = argument)]
     #[expect(clippy::struct_field_names, reason = "it is the name of the flag")]
-    pub build_arg: Vec<Variable>,
+    pub build_arg: Vec<Argument>,
 
     /// `linux/amd64`, `linux/arm64` or both [default: that of most control planes and workers]
     #[arg(long, value_name = "PLATFORM,...", value_delimiter = ',', value_parser = platform)]
@@ -56,6 +57,9 @@ pub struct Build {
     /// Run each step, although the cache has its result
     #[arg(long)]
     pub no_cache: bool,
+
+    #[command(flatten)]
+    docker: DockerFlags,
 
     /// Size of the runner, by its name in the hat [default: from hatrack.toml, earlier builds or the language]
     #[arg(long, value_name = "NAME")]
@@ -89,7 +93,52 @@ pub struct Build {
     pub cluster: ClusterOptions,
 }
 
+/// Flags of `docker build` that do not change the image.
+#[derive(Debug, Args)]
+struct DockerFlags {
+    /// Print only the digest; the output of BuildKit is shown if the build fails
+    #[arg(short, long)]
+    quiet: bool,
+
+    /// How to show the output of BuildKit
+    #[arg(long, value_name = "MODE", value_enum, default_value_t = Progress::Auto)]
+    progress: Progress,
+
+    /// Has no effect: each build looks for newer base images
+    #[arg(long)]
+    pull: bool,
+
+    /// Has no effect: each build pushes its image
+    #[arg(long)]
+    push: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Progress {
+    /// The same as `plain`
+    Auto,
+    /// A line for each event
+    Plain,
+    /// The same as `plain`, because the runner has no terminal
+    Tty,
+    /// The same as `--quiet`
+    #[value(alias = "none")]
+    Quiet,
+}
+
+/// A build argument. As with Docker, one that names a variable which is not set keeps its default from the Dockerfile.
+#[derive(Debug, Clone)]
+pub struct Argument(Option<Variable>);
+
 impl Build {
+    pub fn is_quiet(&self) -> bool {
+        self.docker.quiet || self.docker.progress == Progress::Quiet
+    }
+
+    pub fn arguments(&self) -> Vec<Variable> {
+        self.build_arg.iter().filter_map(|argument| argument.0.clone()).collect()
+    }
+
     pub fn request(&self) -> RequestOptions {
         let (hat, namespace) = (self.hat.clone(), self.namespace.clone());
         RequestOptions {
@@ -102,6 +151,18 @@ impl Build {
             term: None,
             name: None,
         }
+    }
+}
+
+fn argument(text: &str) -> Result<Argument, String> {
+    if text.contains('=') || text.is_empty() {
+        return variable(text).map(Some).map(Argument);
+    }
+
+    match std::env::var(text) {
+        Ok(value) => Ok(Argument(Some(Variable { name: text.to_owned(), value }))),
+        Err(VarError::NotPresent) => Ok(Argument(None)),
+        Err(VarError::NotUnicode(_)) => Err("names a variable whose value is not UTF-8".to_owned()),
     }
 }
 

@@ -20,9 +20,9 @@ pub struct Export {
     pub cluster: ClusterOptions,
 }
 
-/// Compare the hats with those of another cluster, or with the first hats.
+/// Compare the hats with those of another cluster, or with the built-in hats.
 ///
-/// With a file, it says how each of their hats differs from yours. Without one, it says how yours differ from the first hats. It compares
+/// With a file, it says how each of their hats differs from yours. Without one, it says how yours differ from the built-in hats. It compares
 /// what is granted and required, not how that is written, and finds hats that have another name.
 ///
 /// The exit code is 0 if all are the same, 1 if not, and 2 if something cannot be read.

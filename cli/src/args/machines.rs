@@ -8,17 +8,26 @@ use hatrack_api::cluster_node::{Class, Expects, Profile};
 use super::options::{ClusterOptions, LastKnownOption, MachineOptions, OutputOptions};
 use super::values::{class, expects, node_name, object_name, profile};
 
-/// Show this machine, and schedule some hats on it; needs no cluster.
+/// Try hatrack on this machine, or on a simulated rack; needs no cluster.
 ///
 /// Registers this machine in a folder of manifests, creates some hats and requests for them, and shows which hats are worn
 /// and why the other requests wait. Writes only to this folder.
+///
+/// With --rack, the folder gets six simulated machines instead, with GPUs, phones and Raspberry Pis. Simulated colleagues compete for the
+/// devices, and now and then a machine fails. The real scheduler decides who gets what, and you can take part from a second terminal. The
+/// simulation runs until you press Ctrl-C, and for at most an hour.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  hatrack try                     use a new folder in /tmp
+  hatrack try --rack              run a simulated rack
+  hatrack try                     show this machine, in a new folder in /tmp
   hatrack try --cluster lab       use the folder ./lab
   hatrack try --root copied/tree  show another machine, from a copy of its /sys, /proc and /etc")]
 pub struct Try {
+    /// Run a simulated rack instead of showing this machine
+    #[arg(long, conflicts_with = "MachineOptions")]
+    pub rack: bool,
+
     #[command(flatten)]
     pub machine: MachineOptions,
 
@@ -31,7 +40,7 @@ pub struct Try {
 ///
 /// Shows nodes, devices, requests for hats with the reason why they wait, and events; on a second screen, AI agents,
 /// proposals and signals. Needs only the keyboard, and changes nothing: the
-/// details of a row show the commands to type. While the API server is away, it shows the last known state with its age. Without a
+/// details of a row show the commands to type. While the API server is unreachable, it shows the last known state with its age. Without a
 /// terminal, with `--plain` and with TERM=dumb, it prints a summary, then a line for each change.
 #[derive(Debug, Args)]
 #[command(after_help = "\

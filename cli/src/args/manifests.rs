@@ -42,7 +42,7 @@ pub enum Component {
     Policies,
     /// The roles of people, machines and the operator
     Rbac,
-    /// The first hats
+    /// The built-in hats
     Hats,
     /// The operator as a pod
     Operator,

@@ -2,6 +2,7 @@
 
 use clap::{Args, Subcommand};
 
+use super::machines::Nodes;
 use super::options::ClusterOptions;
 use super::values::node_name;
 
@@ -21,6 +22,9 @@ pub struct Node {
 
 #[derive(Debug, Subcommand)]
 pub enum NodeVerb {
+    /// List the nodes, as `hatrack nodes` does
+    #[command(hide = true)]
+    List(Nodes),
     /// Assign no new hats to the node; hats that are worn on it continue until they end
     Cordon(OneNode),
     /// Assign new hats to the node again

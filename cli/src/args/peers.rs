@@ -33,6 +33,9 @@ pub struct Peer {
 
 #[derive(Debug, Subcommand)]
 pub enum PeerVerb {
+    /// List the peers, as `hatrack peers` does
+    #[command(hide = true)]
+    List(Peers),
     Add(AddPeer),
     Remove(RemovePeer),
     Serve(ServePeers),

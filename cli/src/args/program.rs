@@ -19,7 +19,7 @@ pub struct ProbeNvml {
 
 /// Create a cluster in a folder, or the keys and secrets of a cluster that is installed with Nix.
 ///
-/// With --cluster, creates the default policy and the first hats in a folder, to try hats without Kubernetes.
+/// With --cluster, creates the default policy and the built-in hats in a folder, to try hats without Kubernetes.
 ///
 /// Without --cluster, run this in the repository of your cluster (`nix run .#new -- DIR` in a clone of hatrack creates one). It
 /// creates your key, a key for each host, the join token, the adb key that phones accept, the sops rules, and the limits of hats.

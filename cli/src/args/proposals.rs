@@ -38,6 +38,9 @@ pub struct Proposal {
 
 #[derive(Debug, Subcommand)]
 pub enum ProposalVerb {
+    /// List the proposals, as `hatrack proposals` does
+    #[command(hide = true)]
+    List(Proposals),
     Create(CreateProposal),
     Review(ReviewProposal),
     Apply(ApplyProposals),

@@ -1,12 +1,12 @@
 //! All objects that the scheduler needs, as they were read from the cluster.
 //!
 //! In Kubernetes, a node is present if its condition `Ready` is True. In a folder, nobody watches Leases: a node is present while its manifest
-//! exists, unless this condition is not True. If the manifest is deleted, the node's hats are lost.
+//! exists, unless this condition is not True. Its hats are lost when the manifest is deleted, or when the scheduler has fenced it.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use hatrack_api::cluster_node::{WornHat, WornState, condition};
+use hatrack_api::cluster_node::{WornHat, WornState, condition, ready};
 use hatrack_api::{Agent, ClusterNode, Hat, HatBinding, HatPolicy, HatSwap, Umwelt};
 use hatrack_hats::{Action, Moment, World};
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
@@ -86,7 +86,7 @@ impl Snapshot {
         world.assume_heartbeats();
         self.renew_leases(&mut world, now);
         if self.is_folder {
-            self.fence_deleted_nodes(&mut world, now);
+            self.fence_lost_nodes(&mut world, now);
         }
         world
     }
@@ -114,10 +114,14 @@ impl Snapshot {
         }
     }
 
-    fn fence_deleted_nodes(&self, world: &mut World, now: Moment) {
-        let existing: BTreeSet<String> = self.nodes.iter().map(ResourceExt::name_any).collect();
+    fn fence_lost_nodes(&self, world: &mut World, now: Moment) {
+        let is_fenced =
+            |node| ready_condition(node).is_some_and(|it| it.status != "True" && it.reason == ready::FENCED);
+        let kept: BTreeSet<String> =
+            self.nodes.iter().filter(|node| !is_fenced(node)).map(ResourceExt::name_any).collect();
+
         let used = self.bindings.iter().filter_map(|binding| binding.status.as_ref()?.node_name.clone());
-        for node in used.collect::<BTreeSet<_>>().difference(&existing) {
+        for node in used.collect::<BTreeSet<_>>().difference(&kept) {
             world.apply(&Action::Fence { node: node.clone(), transitions: 1 }, now.steady);
         }
     }

@@ -37,6 +37,8 @@ pub async fn run(options: &args::Build, printer: &Printer) -> anyhow::Result<Exi
     if options.check {
         return Box::pin(check::run(options, printer)).await;
     }
+
+    let printer = &printer.quiet(options.is_quiet());
     let context = Context::pack(&options.folder, options.file.as_deref(), printer)?;
     let cluster = Cluster::open(&options.cluster).await?;
     let mut tags = Vec::new();
@@ -48,10 +50,10 @@ pub async fn run(options: &args::Build, printer: &Printer) -> anyhow::Result<Exi
         platforms: Vec::new(),
         node: options.node.clone(),
         target: options.target.clone(),
-        args: last_values(&options.build_arg),
+        args: last_values(&options.arguments()),
         no_cache: options.no_cache,
     };
-    match Box::pin(make(&cluster, options, &context, build, printer)).await? {
+    match Box::pin(make(&cluster, options, &context, build, printer)).await.inspect_err(|_| printer.show_withheld())? {
         Ok(digest) => printer.data(&lines([digest])).map(|()| Exit::Success).map_err(Into::into),
         Err(exit) => Ok(exit),
     }

@@ -33,7 +33,7 @@ pub fn run(options: &Init, printer: &Printer) -> anyhow::Result<Exit> {
     Err(CommandError::failed(format!("failed to start `{PROGRAM}`")).caused_by(error).with_hint(hint).into())
 }
 
-/// Creates the default policy and the first hats. Existing files are kept.
+/// Creates the default policy and the built-in hats. Existing files are kept.
 fn create(path: &Path, domain: Option<&str>, printer: &Printer) -> anyhow::Result<Exit> {
     let folder = Folder::at(path);
     let mut policy = starter::policy()?;

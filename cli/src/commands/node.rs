@@ -14,6 +14,7 @@ use crate::output::Printer;
 
 pub async fn run(options: &Node, printer: &Printer) -> anyhow::Result<Exit> {
     let done = match &options.verb {
+        NodeVerb::List(options) => return super::nodes::run(options, printer).await,
         NodeVerb::Cordon(node) => cordon(node).await?,
         NodeVerb::Uncordon(node) => uncordon(node).await?,
         NodeVerb::Revoke(node) => revoke(node).await?,

@@ -13,6 +13,7 @@ use crate::output::Printer;
 
 pub async fn run(options: &Peer, printer: &Printer) -> anyhow::Result<Exit> {
     match &options.verb {
+        PeerVerb::List(options) => super::peers::run(options, printer).await,
         PeerVerb::Add(options) => add::run(options, &connect(&options.cluster).await?, printer).await,
         PeerVerb::Remove(options) => remove::run(options, &connect(&options.cluster).await?, printer).await,
         PeerVerb::Serve(options) => {

@@ -15,6 +15,7 @@ use crate::output::Printer;
 
 pub async fn run(options: Proposal, printer: &Printer) -> anyhow::Result<Exit> {
     match options.verb {
+        ProposalVerb::List(options) => super::proposals::run(&options, printer).await,
         ProposalVerb::Create(options) => create::run(options, printer).await,
         ProposalVerb::Review(options) => review::run(options, printer).await,
         ProposalVerb::Apply(options) => apply::run(&options, printer).await,

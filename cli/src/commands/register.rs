@@ -5,6 +5,7 @@ use hatrack_discover::inventory::Inventory;
 
 use crate::args::Register;
 use crate::cluster::{Cluster, MAX_ATTEMPTS, kubernetes};
+use crate::errors::CommandError;
 use crate::exit::Exit;
 use crate::machine::{self, Scan};
 use crate::output::Printer;
@@ -36,6 +37,8 @@ pub async fn run(options: Register, printer: &Printer) -> anyhow::Result<Exit> {
 ///
 /// The operator writes a condition into a new node, which can come between the writes of `spec` and `status`. A conflict is therefore retried.
 pub async fn register(cluster: &Cluster, name: &str, scan: Scan, options: &SpecOptions) -> anyhow::Result<Registered> {
+    must_not_be_simulated(cluster)?;
+
     let (mut scan, mut inventory, mut created) = (Some(scan), Inventory::default(), false);
     let mut attempt = 1;
     loop {
@@ -54,4 +57,18 @@ pub async fn register(cluster: &Cluster, name: &str, scan: Scan, options: &SpecO
             registered => return Ok(Registered { created, ..registered? }),
         }
     }
+}
+
+/// In the rack of `hatrack try --rack`, the hats of a real machine would go to simulated ones.
+fn must_not_be_simulated(cluster: &Cluster) -> anyhow::Result<()> {
+    let Cluster::Folder(folder) = cluster else { return Ok(()) };
+    if !folder.path().is_dir() {
+        return Ok(());
+    }
+
+    if folder.list_each::<ClusterNode>()?.values().flatten().any(hatrack_demo::machines::is_simulated) {
+        let message = format!("`{}` has a simulated rack, which takes no real machine", folder.path().display());
+        return Err(CommandError::refused(message, "name another folder with `--cluster`").into());
+    }
+    Ok(())
 }

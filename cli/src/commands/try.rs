@@ -1,5 +1,8 @@
 //! `hatrack try`.
 
+mod rack;
+mod visitor;
+
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
@@ -9,6 +12,7 @@ use hatrack_api::{ClusterNode, Hat, HatBinding, HatPolicy};
 use hatrack_hats::throttles::spiffe_id;
 use kube::ResourceExt;
 
+use self::visitor::Visitor;
 use super::register::register;
 use crate::args::{ClusterOptions, MachineOptions, Try};
 use crate::clock;
@@ -17,18 +21,23 @@ use crate::cluster::folder::{self, Folder};
 use crate::cluster::request::HatRequest;
 use crate::exit::Exit;
 use crate::hints::{cluster_option, quoted};
+use crate::output::Printer;
 use crate::output::style::{self, paint};
-use crate::output::{Printer, lines};
 use crate::registration::{self, Registered, SpecOptions};
 use crate::view::inventory::{self, Layout, indented};
-use crate::view::{bindings, nodes};
+use crate::view::{bindings, nodes, suggestions};
 use crate::{machine, starter};
 
 pub async fn run(options: Try, printer: &Printer) -> anyhow::Result<Exit> {
+    if options.rack {
+        let folder = options.cluster.map_or_else(|| new_folder("simulated-rack-"), Ok)?;
+        return rack::run(&Folder::at(folder), printer).await;
+    }
+
     machine::must_be_discoverable(&options.machine)?;
     let folder = Folder::at(match options.cluster {
         Some(folder) => folder,
-        None => new_folder()?,
+        None => new_folder("hatrack-")?,
     });
     let cluster = Cluster::open(&ClusterOptions { cluster: Some(folder.path().to_owned()), context: None }).await?;
     // A copied tree may have no host name.
@@ -38,6 +47,8 @@ pub async fn run(options: Try, printer: &Printer) -> anyhow::Result<Exit> {
     let Registered { node, inventory, .. } = register(&cluster, &name, scan, &SpecOptions::default()).await?;
     let hats = create_hats(&folder, &node)?;
     request_hats(&folder, &hats)?;
+    let visitor = Visitor::add(&cluster).await?;
+    set_ready(&folder, &name, true)?;
     folder.schedule()?;
     let node = folder.get(None, &name)?.unwrap_or(node);
     let mut requests = folder.list::<HatBinding>()?;
@@ -49,11 +60,21 @@ pub async fn run(options: Try, printer: &Printer) -> anyhow::Result<Exit> {
         manifest(&node, &folder),
         wearers(&requests, layout),
         reasons(&requests, layout),
-        next_commands(&node, &requests, folder.path(), &options.machine, layout),
+        next_commands(&node, &requests, &visitor, folder.path(), &options.machine, layout),
     ];
     let sections: Vec<_> = sections.into_iter().filter(|section| !section.is_empty()).collect();
     printer.data(&sections.join("\n"))?;
     Ok(Exit::Success)
+}
+
+/// A folder has no operator that would find out whether a node is ready. Returns whether that is a change.
+fn set_ready(folder: &Folder, name: &str, is_ready: bool) -> Result<bool, folder::Error> {
+    let writer = folder.lock()?;
+    let Some(old) = folder.get::<ClusterNode>(None, name)? else { return Ok(false) };
+
+    let mut new = old.clone();
+    let is_change = hatrack_demo::machines::set_ready(&mut new, is_ready, clock::now());
+    writer.put(Some(&old), new).map(|_| is_change)
 }
 
 /// Creates the policy and five hats, unless they exist, and returns the names of the hats. The policy allows five new hats a day.
@@ -113,13 +134,13 @@ fn reasons(requests: &[HatBinding], layout: Layout) -> String {
 }
 
 /// A temporary folder that is kept for the next commands.
-fn new_folder() -> anyhow::Result<PathBuf> {
-    let folder = tempfile::Builder::new().prefix("hatrack-").tempdir();
+fn new_folder(prefix: &str) -> anyhow::Result<PathBuf> {
+    let folder = tempfile::Builder::new().prefix(prefix).tempdir();
     Ok(folder.context("failed to create a temporary folder")?.keep())
 }
 
 fn node_table(node: &ClusterNode, layout: Layout) -> String {
-    let table = nodes::registered_table(node, clock::now());
+    let table = nodes::table([node], false, clock::now());
     let heading = paint(style::HEADING, "Node");
     format!("{heading}\n{}", table.render(layout.width, true, 2))
 }
@@ -127,6 +148,7 @@ fn node_table(node: &ClusterNode, layout: Layout) -> String {
 fn next_commands(
     node: &ClusterNode,
     requests: &[HatBinding],
+    visitor: &Visitor,
     folder: &Path,
     machine: &MachineOptions,
     layout: Layout,
@@ -137,6 +159,8 @@ fn next_commands(
     if let Some(waiting) = waiting {
         commands.push((format!("hatrack why {}{cluster}", waiting.name_any()), "explain why a request waits"));
     }
+    let wear = format!("hatrack wear observer{}{cluster} -- printenv HATRACK_HAT", visitor.option());
+    commands.push((wear, "run a command while you wear a hat"));
     commands.push((format!("hatrack top{cluster}"), "watch nodes, devices and hats"));
     commands.push((format!("hatrack plan{cluster}"), "show the next transitions"));
     commands.push((format!("hatrack schedule --watch{cluster}"), "carry them out"));
@@ -146,19 +170,6 @@ fn next_commands(
     }
     let root = machine.root.as_deref().map(|root| format!(" --root {}", quoted(root))).unwrap_or_default();
     commands.push((format!("hatrack discover{root}"), "show all hardware of this machine"));
-    commands.push(("hatrack register".to_owned(), "register this machine in Kubernetes"));
-    paint(style::HEADING, "Next commands") + "\n" + &lines(with_purpose(&commands, layout))
-}
-
-/// Each command with its purpose next to it, or above it if there is no room.
-fn with_purpose(commands: &[(String, &str)], layout: Layout) -> Vec<String> {
-    let longest = |length: fn(&(String, &str)) -> usize| commands.iter().map(length).max().unwrap_or_default();
-    let (command_width, purpose_width) = (longest(|(command, _)| command.len()), longest(|(_, purpose)| purpose.len()));
-    let fits = layout.width.is_none_or(|width| 2 + command_width + 2 + purpose_width <= width);
-    let line = |(command, purpose): &(String, &str)| {
-        let padding = " ".repeat(command_width - command.len());
-        let (command, purpose) = (paint(style::HINT, command), paint(style::DIM, purpose));
-        if fits { format!("  {command}{padding}  {purpose}") } else { format!("  {purpose}\n    {command}") }
-    };
-    commands.iter().map(line).collect()
+    commands.push(("hatrack try --rack".to_owned(), "run a simulated rack with GPUs and phones"));
+    paint(style::HEADING, "Next commands") + "\n" + &suggestions::list(&commands, layout.width)
 }

@@ -238,17 +238,6 @@ pub fn full_table(nodes: &[ClusterNode], now: Timestamp) -> Table {
     table
 }
 
-/// The table of a machine that has just been registered in a folder. No operator has judged it, so it has no readiness to show.
-pub fn registered_table(node: &ClusterNode, now: Timestamp) -> Table {
-    let mut cells = row(node, false, trouble(node), now);
-    if find(node, condition::READY).is_none() {
-        cells[1] = Cell::new(status(node).replacen(Readiness::Unknown.as_str(), "Registered", 1), style::SUCCESS);
-    }
-    let mut table = Table::new(columns(false));
-    table.row(cells);
-    table
-}
-
 fn columns(wide: bool) -> Vec<Column> {
     let mut columns = vec![
         Column::text("NAME"),

@@ -50,6 +50,11 @@ impl ClientCertificate {
         Self::parse(&chain)
     }
 
+    /// Whether it is in the last third of its lifetime, or has expired.
+    pub fn is_due_for_renewal(&self, now: Timestamp) -> bool {
+        self.expires.duration_since(now) <= self.expires.duration_since(self.begins) / 3
+    }
+
     /// Whether it has expired, or does within [`EXPIRY_NOTICE`].
     pub fn ends_soon(&self, now: Timestamp) -> bool {
         let is_of_a_session = self.expires.duration_since(self.begins) <= SESSION;
@@ -77,5 +82,14 @@ mod tests {
 
         assert_eq!([ends_soon(2000, 337), ends_soon(2000, 336), ends_soon(2000, -1)], [false, true, true]);
         assert_eq!([ends_soon(24, 1), ends_soon(24, 0)], [false, true]);
+    }
+
+    #[test]
+    fn renewal_is_due_in_the_last_third() {
+        let day = |day: i64| Timestamp::from_second(day * 86_400).unwrap();
+        let certificate =
+            ClientCertificate { user: String::new(), public_key: Vec::new(), begins: day(0), expires: day(90) };
+
+        assert_eq!([0, 59, 60, 91].map(|now| certificate.is_due_for_renewal(day(now))), [false, false, true, true]);
     }
 }

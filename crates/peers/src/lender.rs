@@ -54,7 +54,7 @@ pub async fn serve(settings: Settings, config: kube::Config) -> anyhow::Result<I
 async fn warn_of_expiry(cluster: &Cluster) -> Infallible {
     loop {
         if let Some(expires) = cluster.access_ends() {
-            let hint = "renew it with packages/operator-access.sh, and restart this service";
+            let hint = "renew it with `hatrack kubeconfig lender FILE`, and restart this service";
             tracing::warn!(%expires, hint, "the lender's certificate is about to expire, and with it all access of peers");
         }
 

@@ -53,7 +53,7 @@ impl Error {
             Self::NotFound(path) => {
                 let option = cluster_option(Some(Path::new(path)));
                 Some(format!(
-                    "run `hatrack init{option}` to create it with the first hats, or `hatrack register{option}` to create it with this machine"
+                    "run `hatrack init{option}` to create it with the built-in hats, or `hatrack register{option}` to create it with this machine"
                 ))
             }
             Self::Manifest { .. } => Some("correct the file, or move it out of the folder".to_owned()),

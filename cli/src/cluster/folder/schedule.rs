@@ -7,6 +7,7 @@
 
 use std::collections::HashMap;
 
+use hatrack_api::cluster_node::{condition, ready};
 use hatrack_api::hat_binding::FINALIZER;
 use hatrack_api::{ClusterNode, Hat, HatBinding, HatPolicy, HatSwap};
 use hatrack_hats::{Action, Moment, decide};
@@ -153,10 +154,25 @@ impl Folder {
                     writer.remove(&swap)?;
                 }
             }
-            // A folder has neither RBAC nor Leases.
-            Action::Grant(_) | Action::Withdraw { .. } | Action::Fence { .. } => return Ok(false),
+            Action::Fence { node, .. } => return self.fence(writer, node),
+            // A folder has no RBAC.
+            Action::Grant(_) | Action::Withdraw { .. } => return Ok(false),
         }
         Ok(true)
+    }
+
+    /// A folder has no Leases, so the reason of the condition `Ready` records that a silent node is fenced. Returns whether that is new.
+    fn fence(&self, writer: &Writer<'_>, name: &str) -> Result<bool, Error> {
+        let Some(old) = self.get::<ClusterNode>(None, name)? else { return Ok(false) };
+        let mut new = old.clone();
+
+        let mut conditions = new.status.iter_mut().flat_map(|status| status.conditions.iter_mut().flatten());
+        if let Some(found) = conditions.find(|found| found.type_ == condition::READY && found.status != "True") {
+            ready::FENCED.clone_into(&mut found.reason);
+        }
+
+        let is_new = new != old;
+        writer.put(Some(&old), new).map(|_| is_new)
     }
 
     /// The binding with a UID, as it is now.

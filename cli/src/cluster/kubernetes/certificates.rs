@@ -1,9 +1,10 @@
-//! Client certificates of people.
+//! Client certificates of people, of the operator and of the server for peers.
 //!
-//! Kubernetes can neither revoke a certificate nor list those that it has signed. A ConfigMap for each user therefore records how long one is
+//! Kubernetes can neither revoke a certificate nor list those that it has signed. A ConfigMap for each person therefore records how long one is
 //! valid, also after the person is removed.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::time::Duration;
 
 use hatrack_api::SYSTEM_NAMESPACE;
@@ -14,12 +15,13 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
-use kube::{Api, ResourceExt};
+use kube::config::KubeConfigOptions;
+use kube::{Api, Config, ResourceExt};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::people::{apply, of_people};
-use super::{Error, Kubernetes, delete, failed};
+use super::{Error, Kubernetes, LIMITS, delete, failed};
 use crate::errors::CommandError;
 use crate::people::name_hash;
 
@@ -31,6 +33,16 @@ impl Kubernetes {
     /// The name that the certificate of the API server must have, if the kubeconfig sets one.
     pub fn tls_server_name(&self) -> Option<&str> {
         self.config.tls_server_name.as_deref()
+    }
+
+    /// Makes a request with the credentials of a file. Unlike that for the version, it needs a user that the API server knows.
+    pub async fn try_kubeconfig(path: &Path) -> anyhow::Result<()> {
+        let file = hatrack_client::kubeconfig::read(path)?;
+        let config = Config::from_custom_kubeconfig(file, &KubeConfigOptions::default()).await?;
+        let cluster = Self::of(config, String::new(), LIMITS)?;
+
+        cluster.client.list_core_api_versions().await?;
+        Ok(())
     }
 
     /// Has a request (PEM) signed, with the user's own right to approve it. Returns the certificate (PEM).

@@ -21,7 +21,8 @@ pub fn warn(config: &Config) {
     let hint = match certificate.user.as_str() {
         // The agent renews it, and it never lasts longer.
         user if user.starts_with(NODE_USER_PREFIX) => return,
-        "society:operator" | "society:lender" => "renew it with packages/operator-access.sh".to_owned(),
+        "society:operator" => "an administrator renews it with `hatrack kubeconfig operator FILE`".to_owned(),
+        "society:lender" => "an administrator renews it with `hatrack kubeconfig lender FILE`".to_owned(),
         "system:admin" => format!(
             "a copy of k3s.yaml is never renewed: get an access of your own with `{} --admin`; on a server, restart k3s",
             renewal("NAME")

@@ -1,6 +1,6 @@
 //! The files of a build: the Dockerfile, and what `.dockerignore` leaves of a folder.
 
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
@@ -17,6 +17,12 @@ use crate::output::{Printer, style};
 use crate::view::runs;
 
 const SETTINGS: &str = "hatrack.toml";
+
+/// The names under which Docker and Podman look for the steps of a build, in this order.
+const DOCKERFILES: [&str; 3] = ["Dockerfile", "dockerfile", "Containerfile"];
+
+/// Most bytes of a Dockerfile on stdin.
+const MAX_STDIN: u64 = 1 << 20;
 
 /// Files by which a language with a hungry compiler is known.
 const LANGUAGES: [(&str, &str); 6] = [
@@ -50,17 +56,9 @@ impl Context {
                 "name the folder with the files of the build",
             )
         })?;
-        let dockerfile = dockerfile.map_or_else(|| folder.join("Dockerfile"), Into::into);
-        let steps = read(&dockerfile)?.ok_or_else(|| {
-            CommandError::refused(format!("there is no {}", dockerfile.display()), "name the Dockerfile with `--file`")
-        })?;
-        if steps.trim().is_empty() {
-            return Err(
-                CommandError::refused(format!("{} is empty", dockerfile.display()), "begin it with `FROM`").into()
-            );
-        }
+        let (dockerfile, steps) = steps(folder, dockerfile)?;
         upload::must_be_project(&root, "build", "go to the folder of your project")?;
-        let (ignored, rules) = rules(folder, &dockerfile)?;
+        let (ignored, rules) = rules(folder, dockerfile.as_deref())?;
         let settings = read(&folder.join(SETTINGS))?.map(|text| toml::from_str(&text)).transpose();
         let settings = settings.with_context(|| format!("{} is invalid", folder.join(SETTINGS).display()))?;
 
@@ -81,11 +79,51 @@ impl Context {
     }
 }
 
+/// The path of the Dockerfile, unless it comes from stdin, and its text.
+fn steps(folder: &Path, named: Option<&Path>) -> anyhow::Result<(Option<PathBuf>, String)> {
+    let (path, steps) = match named {
+        Some(named) if named == Path::new("-") => (None, read_stdin()?),
+        _ => {
+            let paths =
+                named.map_or_else(|| DOCKERFILES.map(|name| folder.join(name)).into(), |named| vec![named.into()]);
+            let (path, steps) = read_first(&paths)?;
+            (Some(path), steps)
+        }
+    };
+
+    if steps.trim().is_empty() {
+        let name = path.map_or_else(|| "the Dockerfile on stdin".to_owned(), |path| path.display().to_string());
+        return Err(CommandError::refused(format!("{name} is empty"), "begin it with `FROM`").into());
+    }
+    Ok((path, steps))
+}
+
+fn read_first(paths: &[PathBuf]) -> anyhow::Result<(PathBuf, String)> {
+    for path in paths {
+        if let Some(steps) = read(path)? {
+            return Ok((path.clone(), steps));
+        }
+    }
+
+    let first = paths.first().map(|path| path.display().to_string()).unwrap_or_default();
+    Err(CommandError::refused(format!("there is no {first}"), "name the Dockerfile with `--file`").into())
+}
+
+fn read_stdin() -> anyhow::Result<String> {
+    let mut bytes = Vec::new();
+    io::stdin().take(MAX_STDIN + 1).read_to_end(&mut bytes).context("failed to read the Dockerfile from stdin")?;
+    if bytes.len() as u64 > MAX_STDIN {
+        let message = format!("the Dockerfile on stdin has more than {} MiB", MAX_STDIN >> 20);
+        return Err(CommandError::refused(message, "pass only the Dockerfile, and name the context as a folder").into());
+    }
+
+    text::decode(&bytes).context("failed to read the Dockerfile from stdin")
+}
+
 /// The text and the rules of the file for this Dockerfile, or else of that of the folder.
-fn rules(folder: &Path, dockerfile: &Path) -> anyhow::Result<(String, Rules)> {
-    let mut own = PathBuf::from(dockerfile).into_os_string();
-    own.push(".dockerignore");
-    for file in [own.into(), folder.join(".dockerignore")] {
+fn rules(folder: &Path, dockerfile: Option<&Path>) -> anyhow::Result<(String, Rules)> {
+    let own = dockerfile.map(|path| path.with_added_extension("dockerignore"));
+    for file in own.into_iter().chain([folder.join(".dockerignore")]) {
         if let Some(text) = read(&file)? {
             let rules = Rules::parse(&text).with_context(|| format!("{} is invalid", file.display()))?;
             return Ok((text, rules));

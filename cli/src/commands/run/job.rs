@@ -186,7 +186,7 @@ impl<'a> Job<'a> {
         let state = State { has_job: true, cause: note(annotation::CAUSE), pod, kept, ..State::default() };
         let waits = note(annotation::WAITS).filter(|_| state.cause.is_none() && !state.has_started(container::COMMAND));
         if let Some(waits) = waits.filter(|waits| *waits != self.last_wait.replace(waits.clone())) {
-            self.say(&format!("waiting: {waits}"));
+            self.printer.always(style::HINT, self.label(), &format!("waiting: {waits}"));
         }
         Ok(state)
     }
@@ -230,6 +230,9 @@ impl<'a> Job<'a> {
 
     /// Shows output of the command, or that of a build on stderr. It is dropped after the reader has closed the pipe.
     pub async fn relay(&self, output: &[u8]) -> Result<(), OutputError> {
+        if self.printer.withhold(output) {
+            return Ok(());
+        }
         if self.kind == Kind::Build {
             // Its result is the image, so it goes on without a reader.
             _ = output::relay(tokio::io::stderr(), output).await;

@@ -19,6 +19,7 @@ pub async fn choose(
     printer: &Printer,
 ) -> anyhow::Result<Option<String>> {
     let needs_node = hat.spec.requirements.is_some();
+    let is_local = is_local && !is_simulated(cluster)?;
     match named {
         Some(_) if !needs_node => {
             let message = format!("{} has no requirements, so it is worn on no node", hat.name_any());
@@ -37,6 +38,14 @@ pub async fn choose(
         },
         None => Ok(None),
     }
+}
+
+/// Whether the cluster is the rack of `hatrack try --rack`. Its machines do not exist, so a command runs on this one.
+fn is_simulated(cluster: &Cluster) -> anyhow::Result<bool> {
+    let Cluster::Folder(folder) = cluster else { return Ok(false) };
+    let nodes = folder.list::<ClusterNode>()?;
+
+    Ok(!nodes.is_empty() && nodes.iter().all(hatrack_demo::machines::is_simulated))
 }
 
 fn is_forbidden(error: &anyhow::Error) -> bool {
@@ -141,7 +150,7 @@ pub fn must_be_as_requested(binding: &HatBinding) -> Result<(), CommandError> {
 /// The node on which the hat is worn, which must be this machine. The request may not have named it.
 pub async fn this_machine(cluster: &Cluster, binding: &HatBinding, name: &str) -> anyhow::Result<ClusterNode> {
     let node = cluster.get::<ClusterNode>(name).await?.ok_or_else(|| cluster.not_found::<ClusterNode>(name))?;
-    if is_machine(&node, &machine::identity()) {
+    if is_machine(&node, &machine::identity()) || is_simulated(cluster)? {
         return Ok(node);
     }
     let message = format!("{} is worn on the node `{name}`, which is not this machine", binding.spec.hat);

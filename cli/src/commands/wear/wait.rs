@@ -268,7 +268,8 @@ impl<'a> BindingWatch<'a> {
         // The remaining warmup differs each time.
         let progress = if status.phase == Phase::Warmup { status.phase.to_string() } else { text.clone() };
         if std::mem::replace(&mut self.last_progress, progress.clone()) != progress {
-            self.print(&text);
+            // A request that waits in silence would look like a program that hangs.
+            self.printer.always(style::HINT, self.label, &text);
         }
     }
 

@@ -17,6 +17,7 @@ fn main() -> ExitCode {
     let tests = tests![
         usage::image_is_built_cached_and_run,
         usage::context_arguments_and_stage_reach_the_image,
+        usage::habits_of_docker_are_accepted,
         usage::mistakes_are_refused_before_anything_starts,
         usage::platform_without_a_node_is_named,
         usage::closed_output_does_not_fail_the_build,

@@ -54,6 +54,18 @@ pub async fn context_arguments_and_stage_reach_the_image(lab: &mut Lab) {
     lab.expect("ada", line, 0, &[r#"words: [a, "b" $(HOME)=$$ ü]"#, files]);
 }
 
+pub async fn habits_of_docker_are_accepted(lab: &mut Lab) {
+    lab.project("ARG SET UNSET=default\nRUN echo \"found: $SET $UNSET\"; [ $SET != bad ]");
+    lab.admin("mv Dockerfile Containerfile");
+    let flags = "-t habits --pull --push --build-arg SET --build-arg UNSET";
+    lab.expect("ada", &format!("SET=mine hatrack build {flags} --progress plain ."), 0, &["found: mine default"]);
+
+    let quiet = lab.expect("ada", &format!("SET=good hatrack build {flags} -q -f - . <Containerfile"), 0, &[]);
+    let said: Vec<_> = quiet.lines().filter(|line| !line.starts_with("build: waiting")).collect();
+    assert!(matches!(said[..], [digest] if digest.starts_with("sha256:")), "{quiet}");
+    lab.expect("ada", &format!("SET=bad hatrack build {flags} -q"), 1, &["found: bad default", "the build has failed"]);
+}
+
 pub async fn mistakes_are_refused_before_anything_starts(lab: &mut Lab) {
     lab.add_hat("commands", &json!({}), &json!({}));
     for (line, code, words) in [
@@ -109,7 +121,7 @@ pub async fn example_account_builds_with_the_controller_in_its_pod(lab: &mut Lab
 pub async fn platform_without_a_node_is_named(lab: &mut Lab) {
     lab.project("");
     let other = if cfg!(target_arch = "aarch64") { "amd64" } else { "arm64" };
-    let build = Program::start(&mut lab.shell("ada", &format!("exec hatrack build -t a --platform linux/{other}")));
+    let build = Program::start(&mut lab.shell("ada", &format!("exec hatrack build -q -t a --platform linux/{other}")));
     build.says("1 node(s) have another platform (with `--platform").await;
     build.stop().await;
 }
