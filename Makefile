@@ -1,7 +1,7 @@
 # The commands that everybody shares.
 
 SUITES := $(shell MAKEFLAGS= $(MAKE) --no-print-directory --file tests/runner/suites.mk suites parts | tr ' ' '\n' | sort -u)
-.PHONY: try check test test-all $(SUITES) affected list-affected crates bench pictures reference package setup rust
+.PHONY: try check test test-all $(SUITES) affected list-affected crates bench book pictures reference package setup rust
 .DEFAULT_GOAL := try
 # Only the command line sets it: other builds leave it in the environment.
 ARCH =
@@ -49,6 +49,10 @@ bench: rust setup
 	HATRACK_LEND="$$built/hatrack-lend" HATRACK_KEEPER="$$built/hatrack-keeper" HATRACK_DRA="$$built/hatrack-dra" HATRACK_CLI="$$built/hatrack"; \
 	"$$built/hatrack-bench" $(TOPICS) || status=1; \
 	$(if $(TOPICS),,PATH="$$built:$$PATH" tests/nix/run scale || status=1;) exit $$status
+
+# The manual as a site with search.
+book: rust
+	@docs/book/run
 
 # The pictures of docs/pictures.md.
 pictures: rust

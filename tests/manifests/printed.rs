@@ -56,7 +56,7 @@ async fn components_equal_what_kustomize_makes() {
     }
 }
 
-/// The commands of README.md, then those of an upgrade and of the hint for missing hats.
+/// The commands of docs/existing-cluster.md, then those of an upgrade and of the hint for missing hats.
 #[tokio::test]
 async fn empty_cluster_is_set_up_and_an_upgrade_keeps_the_changes_of_people() {
     let plane = ControlPlane::private(Options::default()).await.unwrap();

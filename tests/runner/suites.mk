@@ -72,6 +72,7 @@ scripts: setup
 	$(STEP) tests/logql/run
 	$(STEP) mesh/tests/run
 	$(STEP) tests/dependencies
+	$(STEP) docs/book/run
 	$(STEP) tests/install
 
 released: setup-released

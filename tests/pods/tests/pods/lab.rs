@@ -40,10 +40,10 @@ impl Lab {
     /// Installs hatrack and the operator's pods as the manual says.
     pub fn install(&self) {
         self.follow(
-            "README.md",
+            "docs/existing-cluster.md",
             "hatrack manifests crds | kubectl apply -f - && kubectl wait --for=condition=Established crd --all",
         );
-        self.follow("README.md", "hatrack manifests | kubectl apply -f -");
+        self.follow("docs/existing-cluster.md", "hatrack manifests | kubectl apply -f -");
         self.follow("docs/operator.md", "hatrack manifests operator | kubectl apply -f -");
     }
 
