@@ -9,7 +9,7 @@
 //! | `HATRACK_EXPIRES_AT` | end of the term, RFC 3339; absent if the term is unlimited |
 //! | `HATRACK_DEVICES` | names of the devices, separated by spaces; absent without devices |
 //! | `HATRACK_DEVICE_NODES` | their paths in `/dev`, separated by spaces |
-//! | `HATRACK_SHARE_BYTES` | the wearer's [share](crate::share) of the memory of each; absent if it has them alone |
+//! | `HATRACK_SHARE_BYTES` | the wearer's [share] of the memory of each; absent if it has them alone |
 //! | `HATRACK_ANDROID_SERIALS` | the names that `adb -s` takes for the phones, separated by spaces |
 //! | `ANDROID_SERIAL` | that name of the phone, if there is exactly one, because adb does not accept a list |
 //! | `NVIDIA_VISIBLE_DEVICES`, `CUDA_VISIBLE_DEVICES` | UUIDs of the NVIDIA GPUs, separated by commas, for containers and for processes |
