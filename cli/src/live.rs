@@ -141,8 +141,8 @@ impl Live {
     }
 }
 
-pub fn lock(view: &Mutex<ClusterView>) -> MutexGuard<'_, ClusterView> {
-    view.lock().unwrap_or_else(PoisonError::into_inner)
+pub fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
+    shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn recall(view: &mut ClusterView, copies: &Copies) {

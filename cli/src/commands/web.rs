@@ -4,14 +4,14 @@ mod logs;
 
 use std::convert::Infallible;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use hatrack_api::ClusterNode;
 use hatrack_web::model::{Rack, Run, Runs, Status, Timeline, Usage};
 use hatrack_web::{Selection, Server, Source};
-use jiff::SignedDuration;
 use jiff::tz::TimeZone;
+use jiff::{SignedDuration, Timestamp};
 use tokio::time::sleep;
 
 use self::logs::Logs;
@@ -21,7 +21,7 @@ use crate::cluster::Cluster;
 use crate::errors::{self, CommandError};
 use crate::exit::Exit;
 use crate::hints::cluster_options;
-use crate::live::Live;
+use crate::live::{Live, lock};
 use crate::output::{Printer, lines};
 use crate::view::cluster_view::ClusterView;
 use crate::view::web::{Pages, Past};
@@ -105,10 +105,6 @@ struct Site {
     logs: Logs,
 }
 
-fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
-    shared.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Site {
     fn with_pages<T>(&self, answer: impl FnOnce(&Pages<'_>) -> T) -> T {
         let view = lock(&self.view);
@@ -133,17 +129,16 @@ impl Site {
         }
     }
 
-    /// Clocks can differ, so only a Lease that stays the same shows that its holder has stopped.
     async fn watch_operator(&self, cluster: &Cluster) -> Infallible {
         let Cluster::Kubernetes(kubernetes) = cluster else { return std::future::pending().await };
         let mut last = None;
 
         loop {
-            let renewed = kubernetes.leader_renewed_at().await.ok();
-            let is_missing = renewed.is_some_and(|renewed| renewed.is_none() || Some(renewed) == last);
+            let renewed = kubernetes.leader_renewed_at().await;
+            let is_missing = renewed.as_ref().is_ok_and(|renewed| lacks_leader(*renewed, last));
             self.lacks_operator.store(is_missing, Ordering::Relaxed);
 
-            last = renewed;
+            last = renewed.ok().flatten();
             sleep(if is_missing { PAUSE_WITHOUT_OPERATOR } else { LEASE }).await;
         }
     }
@@ -160,6 +155,11 @@ impl Site {
             sleep(pause).await;
         }
     }
+}
+
+/// Clocks can differ, so only a Lease that stays the same shows that its holder has stopped.
+fn lacks_leader(renewed: Option<Timestamp>, before: Option<Timestamp>) -> bool {
+    renewed.is_none() || renewed == before
 }
 
 impl Source for Site {
@@ -187,5 +187,20 @@ impl Source for Site {
 
     fn usage(&self, past: SignedDuration) -> Usage {
         self.with_pages(|pages| pages.usage(&self.past(pages.view), past))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_operator_leads_while_its_lease_changes_whatever_its_clock_says() {
+        let [first, second] = [1, 2].map(|second| Timestamp::from_second(second).ok());
+
+        assert!(!lacks_leader(first, None));
+        assert!(!lacks_leader(second, first));
+        assert!(lacks_leader(second, second));
+        assert!(lacks_leader(None, second));
     }
 }

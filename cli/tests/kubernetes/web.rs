@@ -109,6 +109,25 @@ async fn the_page_follows_a_change_an_outage_and_the_end_of_its_server() {
 }
 
 #[tokio::test]
+async fn a_search_puts_the_machine_with_exactly_that_name_first() {
+    if !has(&PROGRAMS) {
+        return;
+    }
+    let cluster = Cluster::start().await;
+    let reader = Reader::of(&cluster.plane).await;
+    let similar = format!("a-{}", reader.node);
+    let node = from_value(json!({"metadata": {"name": similar}, "spec": {"class": "gpu-worker"}})).unwrap();
+    let nodes = Api::<ClusterNode>::all(cluster.plane.admin().await.unwrap());
+    nodes.create(&PostParams::default(), &node).await.unwrap();
+
+    let (_web, url) = serve(reader.command("web")).await;
+    let browser = Browser::start().await;
+    browser.open(&format!("{url}rack?find={}", reader.node)).await;
+
+    assert!(browser.shows("#machines", &similar).await.trim_start().starts_with(&reader.node));
+}
+
+#[tokio::test]
 async fn a_request_needs_the_token_and_a_local_host() {
     let cluster = Cluster::start().await;
     let (_web, url) = serve(cluster.command("web")).await;

@@ -14,9 +14,9 @@ use hatrack_web::model::Log;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
-use super::lock;
 use crate::cluster::Cluster;
 use crate::errors;
+use crate::live::lock;
 use crate::runs::Stores;
 use crate::runs::log::Cursor;
 use crate::view::cluster_view::ClusterView;
@@ -147,5 +147,20 @@ impl Logs {
         if let Some(open) = lock(&self.open).get_mut(run) {
             change(open);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_log_beyond_the_limit_is_refused_and_the_open_ones_go_on() {
+        let logs = Logs::default();
+        let is_refused = |run: usize| format!("{:?}", logs.read(&Id::of(&run.to_string())).notes).contains("At most 8");
+
+        assert!(!(0..MAX_LOGS).any(is_refused));
+        assert!(is_refused(MAX_LOGS));
+        assert!(!is_refused(0));
     }
 }

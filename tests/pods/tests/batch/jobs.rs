@@ -128,24 +128,44 @@ async fn no_command_begins_unless_all_can(lab: &Lab) {
     }
 }
 
-/// The hat still has its short time for a start.
-async fn a_rank_without_a_job_ends_all(lab: &Lab) {
-    let jobs = json!({"apiGroups": ["batch"], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["jobs"]});
-    let rule = "object.spec.template.metadata.labels[?'society.zeta.io/rank'].orValue('') != '1'";
-    let policy = json!({"matchConstraints": {"resourceRules": [jobs]}, "validations": [{"expression": rule, "message": "no room"}]});
+/// Makes the API server refuse the new objects that break a rule, as the one of `probe` does.
+async fn refuse(lab: &Lab, (group, resource): (&str, &str), rule: &str, probe: &str) {
+    let objects =
+        json!({"apiGroups": [group], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": [resource]});
+    let policy = json!({"matchConstraints": {"resourceRules": [objects]}, "validations": [{"expression": rule, "message": "no room"}]});
     let binding = json!({"policyName": "half", "validationActions": ["Deny"]});
     for (kind, spec) in [("ValidatingAdmissionPolicy", policy), ("ValidatingAdmissionPolicyBinding", binding)] {
         lab.apply(&json!({"apiVersion": "admissionregistration.k8s.io/v1", "kind": kind, "metadata": {"name": "half"}, "spec": spec}));
     }
-    let probe = r#"kubectl create job a --image a --dry-run=client -o json | jq '.spec.template.metadata.labels["society.zeta.io/rank"] = "1"'"#;
+
     lab.until("admin", &format!("{probe} | kubectl create --dry-run=server -f -; true"), |text| {
         text.contains("no room")
     })
     .await;
+}
+
+fn refuse_nothing(lab: &Lab) {
+    lab.admin("kubectl delete validatingadmissionpolicybinding/half validatingadmissionpolicy/half");
+}
+
+async fn a_rank_without_its_role_begins_with_the_others(lab: &Lab) {
+    let probe = "kubectl create role run-a --verb get --resource pods --dry-run=client -o json";
+    refuse(lab, ("rbac.authorization.k8s.io", "roles"), "!object.metadata.name.startsWith('run-')", probe).await;
+
+    lab.expect("ada", &format!("{SUBMIT} --name unread -- true"), 0, &[]);
+    lab.ends("unread", "Succeeded", &[]).await;
+    refuse_nothing(lab);
+}
+
+/// The hat still has its short time for a start.
+async fn a_rank_without_a_job_ends_all(lab: &Lab) {
+    let rule = "object.spec.template.metadata.labels[?'society.zeta.io/rank'].orValue('') != '1'";
+    let probe = r#"kubectl create job a --image a --dry-run=client -o json | jq '.spec.template.metadata.labels["society.zeta.io/rank"] = "1"'"#;
+    refuse(lab, ("batch", "jobs"), rule, probe).await;
 
     lab.expect("ada", &format!("{SUBMIT} --name refused -- echo begun"), 0, &[]);
     lab.ends("refused", "Failed", &["not created in time"]).await;
-    lab.admin("kubectl delete validatingadmissionpolicybinding/half validatingadmissionpolicy/half");
+    refuse_nothing(lab);
 }
 
 pub async fn ranks_start_and_end_together(lab: &mut Lab) {
@@ -159,6 +179,7 @@ pub async fn ranks_start_and_end_together(lab: &mut Lab) {
     a_drain_queues_all_again(lab).await;
 
     any_name_releases_all(lab).await;
+    a_rank_without_its_role_begins_with_the_others(lab).await;
     no_command_begins_unless_all_can(lab).await;
     a_rank_without_a_job_ends_all(lab).await;
     lab.remove_machine(worker).await;

@@ -15,6 +15,20 @@ pub async fn ctrl_c_and_a_dead_client_end_the_runner(lab: &mut Lab) {
     drop(lab.waiting_build("--grace 10s").await);
 }
 
+/// A Go program answers SIGABRT as it does a panic: with a trace and the code 2.
+pub async fn crashed_client_of_buildkit_is_started_once_more(lab: &mut Lab) {
+    let crash = "timeout 60 sh -c 'until pidof buildctl; do sleep 0.1; done' | xargs kill -ABRT";
+    let build = lab.waiting_build("").await;
+
+    lab.on_node(crash);
+    build.says("buildctl has crashed").await;
+    lab.on_node(crash);
+
+    build.says_last().await;
+    assert_eq!(build.lines().iter().filter(|line| line.contains("buildctl has crashed")).count(), 1);
+    assert_eq!(build.end().await.code(), Some(1));
+}
+
 pub async fn killed_controller_leaves_a_runner_only_until_it_is_back(lab: &mut Lab) {
     let build = lab.waiting_build("--grace 10s").await;
     lab.expect("ada", "hatrack build --check", 0, &["no runner was left"]);

@@ -39,6 +39,7 @@ fn main() -> ExitCode {
         doctor::a_build_fetches_and_the_node_pulls_it,
         doctor::containerd_says_whether_an_image_is_pinned,
         ends::ctrl_c_and_a_dead_client_end_the_runner,
+        ends::crashed_client_of_buildkit_is_started_once_more,
         ends::killed_controller_leaves_a_runner_only_until_it_is_back,
         ends::runner_of_a_lost_machine_is_removed,
         ends::reboot_ends_the_runner,
