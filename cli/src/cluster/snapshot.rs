@@ -98,6 +98,15 @@ impl Snapshot {
         }
     }
 
+    /// Whether a node reports a hat that it should have stopped. In a folder, the next decision writes these reports itself.
+    pub fn is_stopping(&self, name: &str) -> bool {
+        let node = self.nodes.iter().find(|node| node.metadata.name.as_deref() == Some(name));
+        let Some(status) = node.and_then(|node| node.status.as_ref()).filter(|_| !self.is_folder) else { return false };
+        let is_wanted = |binding: &str| status.hats.iter().flatten().any(|hat| hat.binding == binding && hat.is_worn());
+
+        status.worn.iter().flatten().any(|worn| worn.state != WornState::Stopped && !is_wanted(&worn.binding))
+    }
+
     fn is_present(&self, node: &ClusterNode) -> bool {
         ready_condition(node).map_or(self.is_folder, |ready| ready.status == "True")
     }

@@ -408,6 +408,9 @@ fn effect_of_waiting(start: &Start, now: Timestamp) -> String {
             )
         }
         Start::After(at) => format!("waiting does not help within {}", age::between(now, *at)),
+        Start::Behind(_, node) => format!(
+            "waiting: the request proceeds when {node} has stopped an earlier hat. If that takes long, run `hatrack doctor`"
+        ),
         Start::Open | Start::Never(_) => "waiting does not help".to_owned(),
     }
 }

@@ -28,6 +28,8 @@ pub enum Start {
     About(Timestamp),
     /// The forecast has ended at this time, while others were still starting.
     After(Timestamp),
+    /// It could start at this time, but this node has yet to stop an earlier hat.
+    Behind(Timestamp, String),
     /// Not before somebody acts: co-signs, takes off a hat without a term, or brings a machine back.
     Open,
     /// For this reason.
@@ -95,7 +97,7 @@ impl Start {
             Self::Now => "now",
             Self::By(..) => "by",
             Self::About(_) => "about",
-            Self::After(_) => "after",
+            Self::After(_) | Self::Behind(..) => "after",
             Self::Open => "open",
             Self::Never(_) => "never",
         }
@@ -103,14 +105,14 @@ impl Start {
 
     pub const fn time(&self) -> Option<Timestamp> {
         match self {
-            Self::By(at, _) | Self::About(at) | Self::After(at) => Some(*at),
+            Self::By(at, _) | Self::About(at) | Self::After(at) | Self::Behind(at, _) => Some(*at),
             Self::Now | Self::Open | Self::Never(_) => None,
         }
     }
 
     /// For a cell of a table: `by 14:01`.
     pub fn short(&self, now: Timestamp, zone: &TimeZone) -> String {
-        let mode = if let Self::After(_) = self { RoundMode::Floor } else { RoundMode::Ceil };
+        let mode = if let Self::After(_) | Self::Behind(..) = self { RoundMode::Floor } else { RoundMode::Ceil };
         let minute = |at: Timestamp| at.round(TimestampRound::new().smallest(Unit::Minute).mode(mode)).unwrap_or(at);
 
         match self.time() {
@@ -129,6 +131,7 @@ impl Start {
             Self::By(_, node) => format!("{short}, on {node}, which is reserved for it"),
             Self::About(_) => format!("{short}, if every hat is worn for its whole term and nobody else asks"),
             Self::After(_) => format!("{short}, where the forecast ends"),
+            Self::Behind(_, node) => format!("as soon as {node} has stopped an earlier hat"),
             Self::Open => "only when somebody changes something".to_owned(),
             Self::Never(reason) => format!("{short}, because {reason}"),
         }
@@ -201,8 +204,17 @@ fn predict(
     let mut outlook = if open.is_empty() {
         Outlook::default()
     } else {
-        simulate(Simulation::new(snapshot, world, now), open, effort)
+        simulate(Simulation::new(snapshot, world.clone(), now), open, effort)
     };
+
+    // The simulation lets a machine stop its hats at once, but one that hangs never does.
+    for (uid, start) in outlook.starts.iter_mut().filter(|(_, start)| **start == Start::Now) {
+        let place = outlook.places.get(uid).filter(|place| snapshot.is_stopping(&place.node));
+        if let Some(place) = place.filter(|_| matches!(why(&world, uid, now), Some(Err(_)))) {
+            *start = Start::Behind(now.wall, place.node.clone());
+        }
+    }
+
     outlook.starts.extend(starts);
     outlook
 }
@@ -265,4 +277,44 @@ fn simulate(mut ahead: Simulation, mut open: BTreeSet<String>, effort: Effort) -
         (uid, start)
     }));
     Outlook { starts, places }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, from_value, json};
+
+    use super::*;
+    use crate::cluster::snapshot;
+
+    /// The start of a request for the one GPU of a machine that reports these hats.
+    fn start_beside(worn: &Value, is_folder: bool) -> Option<Start> {
+        let ready = json!({"type": "Ready", "status": "True", "reason": "A", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"});
+        let gpu = json!({"name": "gpu-0", "class": "gpu", "health": {"state": "Ready", "reason": "A"}});
+        let status = json!({"conditions": [ready], "devices": [gpu], "worn": worn});
+        let node =
+            json!({"metadata": {"name": "gpu-1", "uid": "node"}, "spec": {"class": "gpu-worker"}, "status": status});
+        let hat = json!({"metadata": {"name": "a", "uid": "hat"}, "spec": {"requirements": {"devices": [{"name": "gpu", "class": "gpu"}]}}});
+        let binding = json!({"metadata": {"name": "b", "namespace": "default", "uid": "b"},
+            "spec": {"hat": "a", "wearer": {"spiffeID": "spiffe://x/ada"}}});
+        let snapshot = Snapshot {
+            hats: vec![from_value(hat).unwrap()],
+            bindings: vec![from_value(binding).unwrap()],
+            policies: vec![from_value(json!({"metadata": {"name": "default"}, "spec": {}})).unwrap()],
+            nodes: vec![from_value(node).unwrap()],
+            is_folder,
+            ..Snapshot::default()
+        };
+
+        of(&snapshot, "b", snapshot::now(), Effort::Quick)
+    }
+
+    #[test]
+    fn a_request_does_not_start_now_on_a_machine_that_is_still_stopping_a_hat() {
+        let worn = |state: &str| json!([{"binding": "gone", "state": state, "since": "2026-01-01T00:00:00Z"}]);
+
+        let behind = start_beside(&worn("Stopping"), false);
+        assert!(matches!(&behind, Some(Start::Behind(_, node)) if node == "gpu-1"), "{behind:?}");
+        assert_eq!(start_beside(&worn("Stopped"), false), Some(Start::Now));
+        assert_eq!(start_beside(&worn("Stopping"), true), Some(Start::Now));
+    }
 }
