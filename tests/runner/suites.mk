@@ -38,10 +38,12 @@ test: setup lint packaged compile
 
 test-all: test $(SLOW)
 
+# --all-targets leaves out the slow tests, which have `test = false`.
 # With --examples, rustdoc selects the features that clippy did, and the dependencies are not checked a second time.
 lint:
 	$(STEP) cargo fmt --check
 	$(STEP) cargo clippy --workspace --all-targets --keep-going -- -D warnings
+	$(STEP) cargo clippy --workspace --test '*' --keep-going -- -D warnings
 	$(STEP) env RUSTDOCFLAGS=-Dwarnings cargo doc --workspace --no-deps --lib --bins --examples --quiet
 
 unit:

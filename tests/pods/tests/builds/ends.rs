@@ -25,7 +25,7 @@ pub async fn crashed_client_of_buildkit_is_started_once_more(lab: &mut Lab) {
     lab.on_node(crash);
 
     build.says_last().await;
-    assert_eq!(build.lines().iter().filter(|line| line.contains("buildctl has crashed")).count(), 1);
+    assert_eq!(build.lines().iter().filter(|line| line.to_string().contains("buildctl has crashed")).count(), 1);
     assert_eq!(build.end().await.code(), Some(1));
 }
 

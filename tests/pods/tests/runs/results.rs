@@ -10,7 +10,6 @@ use crate::lab::Lab;
 /// A command that makes a result when [`Lab::finish`] lets it.
 const FINISHES: &str = "sh -c 'echo up; until [ -e /dev/shm/done ]; do sleep 0.2; done; echo model >result'";
 
-#[expect(clippy::unused_async, reason = "all tests have one type")]
 pub async fn local_files_are_kept_and_links_resolved(lab: &mut Lab) {
     let line = r"mkdir own; cd own; git init -q; mkdir best data; echo 1000 >best/step; echo 'echo made >data/train.bin' >data/prepare.sh
         git add data; hatrack run plain --name worse --output best --output data -- sh -ec '

@@ -13,7 +13,6 @@ use tokio::net::TcpStream;
 
 use crate::lab::{Lab, WAITS};
 
-#[expect(clippy::unused_async, reason = "all tests have one type")]
 pub async fn files_go_there_and_results_come_back(lab: &mut Lab) {
     let script = r#"cat in.txt; ls -A; printf '%s\n' "$1" "$A" '{"metadata":{"managedFields":[1]}}'
         mkdir -p out/sub; cp blob out/sub; chmod 600 out/sub/blob; ln -s /etc out/link; echo oh >&2; exit 3"#;
@@ -112,7 +111,6 @@ pub async fn detached_run_has_a_log_for_its_wearer_alone(lab: &mut Lab) {
     );
 }
 
-#[expect(clippy::unused_async, reason = "all tests have one type")]
 pub async fn each_wearer_has_a_folder_of_the_volume(lab: &mut Lab) {
     lab.on_node("mkdir /var/lib/volume");
     let (modes, size) = (json!(["ReadWriteOnce"]), json!({"storage": "1Gi"}));
