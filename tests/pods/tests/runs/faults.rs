@@ -111,7 +111,7 @@ pub async fn refused_role_does_not_keep_the_hat_on(lab: &mut Lab) {
     let refusal = Response::failure(StatusCode::FORBIDDEN, "Forbidden", "roles is forbidden: exceeded quota");
     lab.controller_link.answer(Matcher::new(Method::POST, "/roles"), refusal, usize::MAX);
     lab.expect("ada", "hatrack run nvidia -d --no-files -- true", 0, &[]);
-    lab.controller.as_ref().unwrap().says("the wearer cannot read an ended run").await;
+    lab.controller.as_ref().unwrap().says("the wearer cannot read the Job of a run").await;
     lab.is_clean().await;
     lab.controller_link.restore().unwrap();
 }
