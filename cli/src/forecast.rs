@@ -1,6 +1,7 @@
 //! Predicts the next transitions: runs the scheduler on a copy of the cluster with a simulated clock.
 //!
 //! The forecast assumes that nobody changes the cluster, that nodes stay present or absent, and that they stop hats immediately.
+//! Only [`start`] tells that a request waits for a node that is stopping one at present.
 
 pub mod start;
 

@@ -3,7 +3,6 @@
 mod confirm;
 
 use hatrack_api::ClusterNode;
-use hatrack_api::cluster_node::{ClusterNodeStatus, WornState};
 
 use crate::args::{Node, NodeVerb, OneNode, Remove};
 use crate::cluster::Cluster;
@@ -11,6 +10,7 @@ use crate::cluster::node_change::NodeChange;
 use crate::errors::CommandError;
 use crate::exit::Exit;
 use crate::output::Printer;
+use crate::view::health;
 
 pub async fn run(options: &Node, printer: &Printer) -> anyhow::Result<Exit> {
     let done = match &options.verb {
@@ -105,14 +105,11 @@ async fn remove(options: &Remove, printer: &Printer) -> anyhow::Result<String> {
 
 /// The hats that are assigned to a node or still worn on it, without duplicates.
 fn hats(node: &ClusterNode) -> Vec<String> {
-    let nothing = ClusterNodeStatus::default();
-    let status = node.status.as_ref().unwrap_or(&nothing);
-    let mut hats: Vec<_> = status.hats.iter().flatten().map(|hat| hat.name.clone()).collect();
-    let is_assigned = |binding: &str| status.hats.iter().flatten().any(|hat| hat.binding == binding);
+    let assigned = node.status.iter().flat_map(|status| status.hats.iter().flatten());
+    let mut hats: Vec<_> = assigned.map(|hat| hat.name.clone()).collect();
+
     // `worn` has no names of hats, only the UIDs of their bindings.
-    let running = status.worn.iter().flatten().filter(|worn| worn.state != WornState::Stopped);
-    let unassigned = running.filter(|worn| !is_assigned(&worn.binding));
-    hats.extend(unassigned.map(|worn| format!("binding {}", worn.binding)));
+    hats.extend(health::unassigned(node).map(|worn| format!("binding {}", worn.binding)));
     hats.sort_unstable();
     hats.dedup();
     hats

@@ -244,9 +244,15 @@ impl Answer {
         let advisor = Advisor { world: &world, folder, binding, uid: &uid, nodes: &per_node, now };
         let problem = NodeProblem::of(snapshot, binding, &uid);
         let remedy = problem.iter().map(|problem| advisor.remedy(problem.reason, &problem.message, &problem.node));
-        let mut changes: Vec<String> = remedy.chain(held.iter().map(|held| advisor.advice(held))).collect();
         let is_stuck = waits && held.is_empty() && is_rejected(binding);
         let start = (waits && !is_stuck).then(|| start::of(snapshot, &uid, now, Effort::Thorough)).flatten();
+
+        let advice = match &start {
+            // Every obstacle ends with that stop.
+            Some(Start::Behind(_, node)) => vec![advisor.stopping(node)],
+            _ => held.iter().map(|held| advisor.advice(held)).collect(),
+        };
+        let mut changes: Vec<String> = remedy.chain(advice).collect();
         if is_stuck {
             changes.push("see the operator's log: the API server may have rejected a write".to_owned());
         }
@@ -408,9 +414,7 @@ fn effect_of_waiting(start: &Start, now: Timestamp) -> String {
             )
         }
         Start::After(at) => format!("waiting does not help within {}", age::between(now, *at)),
-        Start::Behind(_, node) => format!(
-            "waiting: the request proceeds when {node} has stopped an earlier hat. If that takes long, run `hatrack doctor`"
-        ),
+        Start::Behind(_, node) => format!("waiting: the request proceeds when {node} has stopped an earlier hat"),
         Start::Open | Start::Never(_) => "waiting does not help".to_owned(),
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hatrack_api::cluster_node::{HatAssignment, condition};
+use hatrack_api::cluster_node::{HatAssignment, WornHat, WornState, condition};
 use hatrack_api::health::{CONDITION, Problem, Reason};
 use hatrack_api::{ClusterNode, HatBinding};
 use hatrack_hats::health;
@@ -30,7 +30,22 @@ pub fn of_node(node: &ClusterNode) -> Vec<(&HatAssignment, Problem<'_>)> {
 pub fn reported(node: &ClusterNode) -> Vec<String> {
     let found = of_node(node).into_iter().filter(|(_, problem)| problem.reason != Reason::NodeSilent);
     let distinct: BTreeSet<_> = found.map(|(hat, problem)| (problem.reason, &hat.name, problem.message)).collect();
-    distinct.into_iter().map(|(reason, hat, message)| format!("{hat} is {reason}: {message}")).collect()
+    let of_assigned = distinct.into_iter().map(|(reason, hat, message)| format!("{hat} is {reason}: {message}"));
+
+    let of_unassigned = unassigned(node).map(|worn| {
+        let cause = Problem::of_ended(worn).map(|problem| format!(": {}", problem.message));
+        format!("no new hats until it has stopped that of binding {}{}", worn.binding, cause.unwrap_or_default())
+    });
+    of_assigned.chain(of_unassigned).collect()
+}
+
+/// The hats that a node still runs although it no longer has them, as after it was lost. It gets no new hats until it has stopped them.
+pub fn unassigned(node: &ClusterNode) -> impl Iterator<Item = &WornHat> {
+    node.status.iter().flat_map(|status| {
+        let is_assigned = |worn: &WornHat| status.hats.iter().flatten().any(|hat| hat.binding == worn.binding);
+
+        status.worn.iter().flatten().filter(move |worn| worn.state != WornState::Stopped && !is_assigned(worn))
+    })
 }
 
 /// The problems by hat, also of bindings that are gone. Bindings speak for nodes that are not listed.

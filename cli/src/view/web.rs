@@ -8,7 +8,6 @@ mod timeline;
 mod usage;
 
 use hatrack_api::batch::{self, Batch};
-use hatrack_api::cluster_node::WornState;
 use hatrack_api::hat_binding::Phase;
 use hatrack_api::{ClusterNode, HatBinding};
 use hatrack_web::model::{Command, Freshness, State, Status, Text, Tone};
@@ -20,7 +19,7 @@ pub use self::past::Past;
 use super::cluster_view::{ClusterView, Source};
 use super::nodes::{self, Readiness};
 use super::runs::quoted;
-use super::{age, bindings, device, devices};
+use super::{age, bindings, device, devices, health};
 
 /// Machines on a page.
 const MACHINES: usize = 25;
@@ -115,12 +114,8 @@ fn is_open(node: &ClusterNode) -> bool {
     nodes::status(node) == Readiness::Ready.as_str() && !wears_unassigned(node)
 }
 
-/// The scheduler puts nothing on a machine until it has stopped such a hat.
 fn wears_unassigned(node: &ClusterNode) -> bool {
-    let Some(status) = &node.status else { return false };
-    let is_assigned = |binding: &str| status.hats.iter().flatten().any(|hat| hat.binding == binding);
-
-    status.worn.iter().flatten().any(|worn| worn.state != WornState::Stopped && !is_assigned(&worn.binding))
+    health::unassigned(node).next().is_some()
 }
 
 fn state_of(node: &ClusterNode) -> State {

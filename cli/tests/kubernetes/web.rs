@@ -1,14 +1,15 @@
 //! `hatrack web` in Chromium, with a real API server.
 
-use hatrack_api::{ClusterNode, HatBinding, HatSwap, SYSTEM_NAMESPACE};
+use hatrack_api::{ClusterNode, Hat, HatBinding, HatSwap, SYSTEM_NAMESPACE};
 use hatrack_browser::{Browser, ENTER, PROGRAMS};
 use hatrack_fixtures::has;
 use hatrack_store::names::NAMESPACE;
 use hatrack_store::record::Record;
 use hatrack_testbed::{ControlPlane, Matcher, Options, PrivateControlPlane, Response, unique};
 use http::StatusCode;
+use k8s_openapi::api::admissionregistration::v1::ValidatingAdmissionPolicyBinding;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
-use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
 use kube::{Api, ResourceExt};
 use serde_json::{Value, from_value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -16,7 +17,7 @@ use tokio::net::TcpStream;
 use tokio::process::Command;
 
 use super::last_known::Reader;
-use super::{Cluster, LIFETIME, MANIFESTS, Watching, command, set_ready};
+use super::{Cluster, LIFETIME, MANIFESTS, Watching, command, run, set_ready};
 
 /// It would leave a text, an attribute or the title of a picture.
 const MARKUP: &str = r#""'></title></svg><img src=x onerror=alert(1)><b>"#;
@@ -56,6 +57,24 @@ async fn private_plane() -> PrivateControlPlane {
     let namespace: Namespace = from_value(json!({"metadata": {"name": NAMESPACE}})).unwrap();
     Api::all(plane.admin().await.unwrap()).create(&PostParams::default(), &namespace).await.unwrap();
     plane
+}
+
+/// Creates a node with a status, after it has removed the admission policies: they let only agents and the operator write that.
+async fn write_without_policies(plane: &ControlPlane, node: &ClusterNode, status: Value) {
+    let admin = plane.admin().await.unwrap();
+    let policies = Api::<ValidatingAdmissionPolicyBinding>::all(admin.clone());
+    policies.delete_collection(&DeleteParams::default(), &ListParams::default()).await.unwrap();
+
+    let nodes = Api::<ClusterNode>::all(admin);
+    let name = node.name_any();
+    let status = Patch::Merge(json!({"status": status}));
+    let written = async {
+        while nodes.create(&PostParams::default(), node).await.is_err() {}
+        while let Err(kube::Error::Api(error)) = nodes.patch_status(&name, &PatchParams::default(), &status).await {
+            assert!(error.message.contains("denied request"), "{}", error.message);
+        }
+    };
+    hatrack_testbed::soon("the end of the policies", written).await;
 }
 
 /// Creates or replaces the record of a run.
@@ -203,6 +222,82 @@ async fn the_page_shows_only_what_the_kubeconfig_may_read() {
 }
 
 #[tokio::test]
+async fn the_page_is_emptied_when_the_credentials_no_longer_count_although_its_watches_go_on() {
+    if !has(&PROGRAMS) {
+        return;
+    }
+    let cluster = Cluster::start().await;
+    let reader = Reader::of(&cluster.plane).await;
+    let (_web, url) = serve(reader.command("web")).await;
+    let browser = Browser::start().await;
+    browser.open(&format!("{url}rack?find={}", reader.node)).await;
+    browser.shows("#freshness", "Live").await;
+    browser.shows("#machines", &reader.node).await;
+
+    // The answer to each new request with a certificate that has expired.
+    let expired = Response::failure(StatusCode::UNAUTHORIZED, "Unauthorized", "Unauthorized");
+    reader.proxy.answer(Matcher::any(), expired, usize::MAX);
+
+    browser.shows("#banner", "may not read this cluster").await;
+    assert_eq!(browser.text("main").await, "");
+}
+
+/// Makes `gpu-1` report that it cannot stop a hat on its one GPU, for which the request `next` asks.
+async fn request_behind_a_stop(plane: &ControlPlane, is_assigned: bool) {
+    let admin = plane.admin().await.unwrap();
+    let now = "2026-01-31T12:00:00Z";
+
+    let node = from_value(json!({"metadata": {"name": "gpu-1"}, "spec": {"class": "gpu-worker"}})).unwrap();
+    let ready = json!({"type": "Ready", "status": "True", "reason": "Said", "message": "", "lastTransitionTime": now});
+    let gpu = json!({"name": "gpu-0", "class": "gpu", "health": {"state": "Ready", "reason": "Said"}});
+    let ended = json!({"binding": "gone", "name": "trainer", "wearer": "spiffe://x/people/bo", "phase": "Revoked", "devices": ["gpu-0"]});
+    let worn = json!({"binding": "gone", "state": "Stopping", "since": now, "message": "job.service hangs"});
+    let hats = Vec::from_iter(is_assigned.then_some(ended));
+    let status = json!({"conditions": [ready], "devices": [gpu], "hats": hats, "worn": [worn]});
+    write_without_policies(plane, &node, status).await;
+
+    let requirements = json!({"devices": [{"name": "gpu", "class": "gpu"}]});
+    let hat = from_value(json!({"metadata": {"name": "one-gpu"}, "spec": {"requirements": requirements}})).unwrap();
+    Api::<Hat>::all(admin.clone()).create(&PostParams::default(), &hat).await.unwrap();
+
+    let spec = json!({"hat": "one-gpu", "wearer": {"spiffeID": "spiffe://x/people/ada"}, "termSeconds": 14400});
+    let binding = from_value(json!({"metadata": {"name": "next"}, "spec": spec})).unwrap();
+    Api::<HatBinding>::namespaced(admin, "default").create(&PostParams::default(), &binding).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_request_behind_a_hat_that_does_not_stop_has_a_bar_and_a_way_to_the_cause() {
+    if !has(&PROGRAMS) {
+        return;
+    }
+    let browser = Browser::start().await;
+
+    for is_assigned in [true, false] {
+        let plane = private_plane().await;
+        request_behind_a_stop(&plane, is_assigned).await;
+        let kubeconfig = plane.kubeconfig_for(&plane.admin_identity().unwrap()).unwrap();
+        let start = "as soon as gpu-1 has stopped an earlier hat";
+
+        let (_web, url) = serve(command(&kubeconfig, "web")).await;
+        browser.open(&url).await;
+        browser.shows("main", start).await;
+        assert_eq!(browser.evaluate("document.querySelectorAll('.schedule svg .estimated').length").await, 1);
+        fits_each_window(&browser, &format!("stopping-{is_assigned}")).await;
+
+        let why: Value = serde_json::from_str(&run(&kubeconfig, "why next -o json").await.stdout).unwrap();
+        assert_eq!(why["start"]["text"], start, "{why}");
+        let changes = [
+            "if gpu-1 takes long to stop a hat, `hatrack nodes gpu-1 -o wide` shows what it waits for",
+            "waiting: the request proceeds when gpu-1 has stopped an earlier hat",
+        ];
+        assert_eq!(why["changes"], json!(changes));
+
+        let node = run(&kubeconfig, "nodes gpu-1 -o wide").await.stdout;
+        assert!(node.contains("job.service hangs"), "{node}");
+    }
+}
+
+#[tokio::test]
 async fn an_array_is_one_row_that_opens_and_stays_open() {
     if !has(&PROGRAMS) {
         return;
@@ -253,12 +348,6 @@ async fn plant_markup(plane: &ControlPlane) {
     let marked = |field: &str| format!("{field}{MARKUP}");
     let condition = |kind: &str, field: &str| json!([{"type": kind, "status": "False", "reason": "Said", "message": marked(field), "lastTransitionTime": now}]);
 
-    // They would keep an administrator from writing what agents and the operator write.
-    let policies =
-        Api::<k8s_openapi::api::admissionregistration::v1::ValidatingAdmissionPolicyBinding>::all(admin.clone());
-    policies.delete_collection(&DeleteParams::default(), &kube::api::ListParams::default()).await.unwrap();
-
-    let nodes = Api::<ClusterNode>::all(admin.clone());
     let node = from_value(json!({"metadata": {"name": "marked"}, "spec": {"class": "phone-orchestrator"}})).unwrap();
     let attributes =
         [("model", "model"), ("vendor", "vendor"), (hatrack_api::cluster_node::attribute::USB_PATH, "usb/port")];
@@ -267,16 +356,8 @@ async fn plant_markup(plane: &ControlPlane) {
     let phone = json!({"name": "phone-a", "class": "phone", "attributes": attributes,
         "health": {"state": "Degraded", "reason": "Said", "message": marked("remedy")}});
     let hat = json!({"binding": "b", "name": "tester", "wearer": marked("holder"), "phase": "Active", "devices": ["phone-a", marked("device")]});
-    let status = Patch::Merge(
-        json!({"status": {"devices": [phone], "hats": [hat], "conditions": condition("Ready", "trouble")}}),
-    );
-    let written = async {
-        while nodes.create(&PostParams::default(), &node).await.is_err() {}
-        while let Err(kube::Error::Api(error)) = nodes.patch_status("marked", &PatchParams::default(), &status).await {
-            assert!(error.message.contains("denied request"), "{}", error.message);
-        }
-    };
-    hatrack_testbed::soon("the end of the policies", written).await;
+    let status = json!({"devices": [phone], "hats": [hat], "conditions": condition("Ready", "trouble")});
+    write_without_policies(plane, &node, status).await;
 
     let bindings = Api::<HatBinding>::namespaced(admin.clone(), "default");
     let wearer = json!({"spiffeID": "spiffe://x/people/ada"});

@@ -126,6 +126,13 @@ impl Advisor<'_> {
         }
     }
 
+    /// The remedy for a node that has yet to stop an earlier hat.
+    pub fn stopping(&self, node: &str) -> String {
+        let option = cluster_option(self.folder);
+
+        format!("if {node} takes long to stop a hat, `hatrack nodes {node} -o wide{option}` shows what it waits for")
+    }
+
     /// The binding as the arguments of a command.
     fn name(&self) -> String {
         let namespace = self.binding.namespace().map(|namespace| format!("-n {namespace} ")).unwrap_or_default();
@@ -260,11 +267,12 @@ impl Advisor<'_> {
         }
     }
 
-    /// The remedy if a node would do that is cordoned, or whose devices are out of order.
+    /// The remedy if a node would do that is cordoned or still stopping a hat, or whose devices are out of order.
     fn maintenance(&self) -> Option<String> {
         let option = cluster_option(self.folder);
         let advice = |(node, fit): &NodeFit| match fit.as_ref().err()? {
             Misfit::Cordoned => Some(format!("{node} takes hats again after `hatrack node uncordon {node}{option}`")),
+            Misfit::Stopping => Some(self.stopping(node)),
             Misfit::Unusable { reason, .. } if reason == "NoShares" => Some(format!(
                 "upgrade the agent of {node}, and start its new `hatrack-dra` if it takes runs: older ones know no shares"
             )),

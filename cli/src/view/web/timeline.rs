@@ -288,7 +288,7 @@ impl Pages<'_> {
 const fn certainty(start: &Start) -> Option<Certainty> {
     match start {
         Start::By(..) => Some(Certainty::Promised),
-        Start::Now | Start::About(_) => Some(Certainty::Estimated),
-        Start::After(_) | Start::Behind(..) | Start::Open | Start::Never(_) => None,
+        Start::Now | Start::About(_) | Start::Behind(..) => Some(Certainty::Estimated),
+        Start::After(_) | Start::Open | Start::Never(_) => None,
     }
 }
