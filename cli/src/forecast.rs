@@ -11,6 +11,8 @@ use std::time::Duration;
 use hatrack_api::HatSwap;
 use hatrack_api::hat_binding::Phase;
 use hatrack_api::hat_swap::SwapEvent;
+use hatrack_hats::explain::{Lack, Misfit};
+use hatrack_hats::placement::NodeFit;
 use hatrack_hats::throttles::Held;
 use hatrack_hats::{Action, Moment, World, decide, why};
 use k8s_openapi::jiff::Timestamp;
@@ -66,6 +68,18 @@ fn held(world: &World, now: Moment) -> Vec<(String, Held)> {
     let pending = |phase: Option<Phase>| phase.unwrap_or_default() == Phase::Pending;
     let waiting = world.bindings().filter(|(_, binding)| pending(binding.status.as_ref().map(|status| status.phase)));
     waiting.filter_map(|(uid, _)| Some((uid.to_owned(), why(world, uid, now)?.err()?))).collect()
+}
+
+/// Whether a node would fit if others did not use it.
+pub fn is_taken(world: &World, (node, fit): &NodeFit) -> bool {
+    fit.as_ref().is_err_and(|misfit| match (Lack::of(misfit), misfit) {
+        (Some(lack), _) => [Lack::FreeCores, Lack::FreeMemory, Lack::FreeVolume, Lack::Reservation].contains(&lack),
+        // Where the devices differ, the misfit is about one that is free.
+        (None, Misfit::Selector { .. } | Misfit::TooSmall { .. }) => {
+            world.node(node).is_some_and(|node| !node.hats().is_empty())
+        }
+        (None, _) => matches!(misfit, Misfit::InUse(_) | Misfit::TooFew { in_use: true, .. } | Misfit::Full),
+    })
 }
 
 struct Simulation {

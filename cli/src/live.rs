@@ -253,12 +253,30 @@ async fn follow_held(messages: mpsc::Sender<Message>) {
     }
 }
 
+/// What the answer to a ping tells about the user. One who may not read the policy can still lose its credentials.
+#[derive(PartialEq)]
+enum Access {
+    Granted,
+    Forbidden,
+    Unauthorized,
+}
+
+impl Access {
+    fn of(answer: &Result<(), kubernetes::Error>) -> Self {
+        match answer {
+            Err(error) if error.is_forbidden() => Self::Forbidden,
+            Err(error) if error.is_denied() => Self::Unauthorized,
+            _ => Self::Granted,
+        }
+    }
+}
+
 /// Reports when the API server no longer answers, and when it is back. Kubernetes does not end the watches of a user who has lost its access,
 /// so they are opened anew then too.
 async fn keep_contact(kubernetes: Kubernetes, messages: mpsc::Sender<Message>) {
     let mut last = clock::now();
     let mut is_away = false;
-    let mut is_denied = false;
+    let mut access = Access::Granted;
 
     loop {
         sleep(CONTACT_INTERVAL).await;
@@ -270,8 +288,8 @@ async fn keep_contact(kubernetes: Kubernetes, messages: mpsc::Sender<Message>) {
             }
             answer => {
                 last = clock::now();
-                let was_denied = std::mem::replace(&mut is_denied, answer.is_err_and(|error| error.is_denied()));
-                if !std::mem::take(&mut is_away) && was_denied == is_denied {
+                let before = std::mem::replace(&mut access, Access::of(&answer));
+                if !std::mem::take(&mut is_away) && before == access {
                     continue;
                 }
                 Message::Reopen

@@ -247,11 +247,7 @@ impl Answer {
         let is_stuck = waits && held.is_empty() && is_rejected(binding);
         let start = (waits && !is_stuck).then(|| start::of(snapshot, &uid, now, Effort::Thorough)).flatten();
 
-        let advice = match &start {
-            // Every obstacle ends with that stop.
-            Some(Start::Behind(_, node)) => vec![advisor.stopping(node)],
-            _ => held.iter().map(|held| advisor.advice(held)).collect(),
-        };
+        let advice = held.iter().map(|held| advisor.advice(held, start.as_ref()));
         let mut changes: Vec<String> = remedy.chain(advice).collect();
         if is_stuck {
             changes.push("see the operator's log: the API server may have rejected a write".to_owned());

@@ -1,5 +1,7 @@
 //! When a waiting request starts: by a promise, about a time, or never.
 
+mod simulated;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use hatrack_api::hat_binding::Phase;
@@ -7,16 +9,13 @@ use hatrack_api::rank::Rank;
 use hatrack_api::share::Share;
 use hatrack_api::{HatBinding, batch};
 use hatrack_hats::throttles::Rule;
-use hatrack_hats::{Moment, Periods, World, placement, succession, umwelts, why};
+use hatrack_hats::{Moment, Periods, World, placement, umwelts, why};
 use jiff::tz::TimeZone;
 use jiff::{RoundMode, SignedDuration, Timestamp, TimestampRound, Unit};
 use serde::Serialize;
 
-use super::Simulation;
+use self::simulated::simulate;
 use crate::cluster::snapshot::Snapshot;
-
-/// How far the forecast looks ahead.
-const HORIZON: SignedDuration = SignedDuration::from_hours(24 * 30);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Start {
@@ -28,7 +27,7 @@ pub enum Start {
     About(Timestamp),
     /// The forecast has ended at this time, while others were still starting.
     After(Timestamp),
-    /// It could start at this time, but this node has yet to stop an earlier hat.
+    /// It could start at this time, but this node has yet to stop an earlier hat. For a multi-node job, it can be that of another rank.
     Behind(Timestamp, String),
     /// Not before somebody acts: co-signs, takes off a hat without a term, or brings a machine back.
     Open,
@@ -112,10 +111,11 @@ impl Start {
 
     /// For a cell of a table: `by 14:01`.
     pub fn short(&self, now: Timestamp, zone: &TimeZone) -> String {
-        let mode = if let Self::After(_) | Self::Behind(..) = self { RoundMode::Floor } else { RoundMode::Ceil };
+        let mode = if let Self::After(_) = self { RoundMode::Floor } else { RoundMode::Ceil };
         let minute = |at: Timestamp| at.round(TimestampRound::new().smallest(Unit::Minute).mode(mode)).unwrap_or(at);
 
         match self.time() {
+            _ if matches!(self, Self::Behind(..)) => "after a stop".to_owned(),
             Some(at) => format!("{} {}", self.kind(), clock(minute(at), now, zone)),
             None if *self == Self::Open => String::new(),
             None => self.kind().to_owned(),
@@ -131,7 +131,9 @@ impl Start {
             Self::By(_, node) => format!("{short}, on {node}, which is reserved for it"),
             Self::About(_) => format!("{short}, if every hat is worn for its whole term and nobody else asks"),
             Self::After(_) => format!("{short}, where the forecast ends"),
-            Self::Behind(_, node) => format!("as soon as {node} has stopped an earlier hat"),
+            Self::Behind(_, node) => {
+                format!("as soon as {node} has stopped an earlier hat, unless another machine is free first")
+            }
             Self::Open => "only when somebody changes something".to_owned(),
             Self::Never(reason) => format!("{short}, because {reason}"),
         }
@@ -201,19 +203,7 @@ fn predict(
         starts.extend(known.map(|start| (uid.to_owned(), start)));
     }
 
-    let mut outlook = if open.is_empty() {
-        Outlook::default()
-    } else {
-        simulate(Simulation::new(snapshot, world.clone(), now), open, effort)
-    };
-
-    // The simulation lets a machine stop its hats at once, but one that hangs never does.
-    for (uid, start) in outlook.starts.iter_mut().filter(|(_, start)| **start == Start::Now) {
-        let place = outlook.places.get(uid).filter(|place| snapshot.is_stopping(&place.node));
-        if let Some(place) = place.filter(|_| matches!(why(&world, uid, now), Some(Err(_)))) {
-            *start = Start::Behind(now.wall, place.node.clone());
-        }
-    }
+    let mut outlook = if open.is_empty() { Outlook::default() } else { simulate(snapshot, world, now, open, effort) };
 
     outlook.starts.extend(starts);
     outlook
@@ -226,95 +216,4 @@ fn final_refusal(world: &World, uid: &str, binding: &HatBinding, now: Moment) ->
         || (held.rule == Rule::Identity && umwelts::held(world, binding).is_none());
 
     is_final.then_some(held.message)
-}
-
-fn simulate(mut ahead: Simulation, mut open: BTreeSet<String>, effort: Effort) -> Outlook {
-    let now = ahead.at.wall;
-    let until = now.checked_add(HORIZON).unwrap_or(Timestamp::MAX);
-    let mut starts = Starts::new();
-    let mut places = BTreeMap::new();
-
-    loop {
-        for record in std::mem::take(&mut ahead.records).into_iter().map(|record| record.spec) {
-            let Some(outcome) = record.outcome.filter(|outcome| outcome.phase.is_worn()) else { continue };
-            if let Some(binding) = record.binding_ref.filter(|binding| open.remove(&binding.uid)) {
-                let active = outcome.warmup_ends_at.map(|ends| ends.0).max(Some(ahead.at.wall)).unwrap_or(now);
-                let start = if ahead.at.wall == now { Start::Now } else { Start::About(active) };
-                starts.insert(binding.uid.clone(), start);
-
-                let place = |node| Place {
-                    node,
-                    devices: outcome.devices,
-                    share: outcome.share,
-                    from: record.occurred_at.0,
-                    until: outcome.expires_at.map(|end| end.0),
-                };
-                places.extend(outcome.node_name.map(|node| (binding.uid, place(node))));
-            }
-        }
-
-        if open.is_empty() || ahead.work >= effort as usize || ahead.next.is_none_or(|next| next.wall > until) {
-            break;
-        }
-        ahead.advance();
-    }
-
-    // Hats that renew keep the clock running, also for a request that waits for people.
-    let ends = |(_, binding): (&str, &HatBinding)| {
-        binding.status.as_ref().is_some_and(|status| status.phase.is_worn() && status.expires_at.is_some())
-            && !ahead.world.hat(&binding.spec.hat).is_some_and(|hat| succession::renews(hat, binding))
-    };
-    let has_terms = ahead.world.bindings().any(ends);
-    let time_helps = |uid: &str| {
-        let held = why(&ahead.world, uid, ahead.at).and_then(Result::err);
-        held.is_some_and(|held| {
-            held.until.is_some()
-                || (has_terms && [Rule::Unschedulable, Rule::MaxWearers, Rule::MaxBindings].contains(&held.rule))
-        })
-    };
-    starts.extend(open.into_iter().map(|uid| {
-        let start = if time_helps(&uid) { Start::After(ahead.at.wall) } else { Start::Open };
-        (uid, start)
-    }));
-    Outlook { starts, places }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::{Value, from_value, json};
-
-    use super::*;
-    use crate::cluster::snapshot;
-
-    /// The start of a request for the one GPU of a machine that reports these hats.
-    fn start_beside(worn: &Value, is_folder: bool) -> Option<Start> {
-        let ready = json!({"type": "Ready", "status": "True", "reason": "A", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"});
-        let gpu = json!({"name": "gpu-0", "class": "gpu", "health": {"state": "Ready", "reason": "A"}});
-        let status = json!({"conditions": [ready], "devices": [gpu], "worn": worn});
-        let node =
-            json!({"metadata": {"name": "gpu-1", "uid": "node"}, "spec": {"class": "gpu-worker"}, "status": status});
-        let hat = json!({"metadata": {"name": "a", "uid": "hat"}, "spec": {"requirements": {"devices": [{"name": "gpu", "class": "gpu"}]}}});
-        let binding = json!({"metadata": {"name": "b", "namespace": "default", "uid": "b"},
-            "spec": {"hat": "a", "wearer": {"spiffeID": "spiffe://x/ada"}}});
-        let snapshot = Snapshot {
-            hats: vec![from_value(hat).unwrap()],
-            bindings: vec![from_value(binding).unwrap()],
-            policies: vec![from_value(json!({"metadata": {"name": "default"}, "spec": {}})).unwrap()],
-            nodes: vec![from_value(node).unwrap()],
-            is_folder,
-            ..Snapshot::default()
-        };
-
-        of(&snapshot, "b", snapshot::now(), Effort::Quick)
-    }
-
-    #[test]
-    fn a_request_does_not_start_now_on_a_machine_that_is_still_stopping_a_hat() {
-        let worn = |state: &str| json!([{"binding": "gone", "state": state, "since": "2026-01-01T00:00:00Z"}]);
-
-        let behind = start_beside(&worn("Stopping"), false);
-        assert!(matches!(&behind, Some(Start::Behind(_, node)) if node == "gpu-1"), "{behind:?}");
-        assert_eq!(start_beside(&worn("Stopped"), false), Some(Start::Now));
-        assert_eq!(start_beside(&worn("Stopping"), true), Some(Start::Now));
-    }
 }

@@ -396,6 +396,9 @@ impl ClusterView {
     /// Replaces the records of all runs.
     pub fn set_runs(&mut self, runs: &[Record], source: Source) {
         self.runs.clear();
+        if !source.has_list() {
+            self.run_ends.clear();
+        }
         self.runs_source = source;
 
         for run in runs {
@@ -460,7 +463,12 @@ impl ClusterView {
         let hundreds = u32::try_from((self.nodes.all.len() + self.bindings.all.len()) / 100).unwrap_or(u32::MAX);
         let pause = if cached.is_outdated { FORECAST_PAUSE.saturating_mul(hundreds) } else { FORECAST_AGE };
         if cached.made_at.is_none_or(|at| now.duration_since(at).unsigned_abs() >= pause.min(FORECAST_AGE)) {
-            let snapshot = Snapshot { is_folder: self.is_folder, ..self.snapshot() };
+            let mut snapshot = Snapshot { is_folder: self.is_folder, ..self.snapshot() };
+            if self.agents.source.has_list() && self.umwelts.source.has_list() {
+                snapshot.agents.clone_from(&self.agents.all);
+                snapshot.umwelts.clone_from(&self.umwelts.all);
+            }
+
             let outlook = start::outlook(&snapshot, Moment { wall: now, ..snapshot::now() }, Effort::Quick);
             *cached = CachedOutlook { outlook: outlook.into(), made_at: Some(now), is_outdated: false };
         }
@@ -517,5 +525,55 @@ fn differences<K: Kind>(old: &[K], new: &[K], mut tell: impl FnMut(&str, Option<
     }
     for (key, old) in before {
         tell(&key, Some(old), None);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, from_value, json};
+
+    use super::*;
+    use crate::forecast::start::Start;
+
+    fn list<K: ViewKind>(view: &mut ClusterView, objects: Value) {
+        view.apply(Change::All(from_value::<Vec<K>>(objects).unwrap()), Timestamp::UNIX_EPOCH);
+    }
+
+    #[test]
+    fn the_forecast_admits_no_hat_that_the_umwelt_of_an_agent_does_not_afford() {
+        let start = |afforded: &str| {
+            let mut view = ClusterView::of("a".to_owned(), String::new());
+            let metadata = json!({"name": "a", "namespace": "farm", "uid": "a"});
+            let wearer = json!({"spiffeID": "spiffe://x/ns/farm/sa/a"});
+
+            list::<ClusterNode>(&mut view, json!([]));
+            list::<HatPolicy>(&mut view, json!([{"metadata": {"name": "default"}, "spec": {"trustDomain": "x"}}]));
+            list::<Hat>(&mut view, json!([{"metadata": {"name": "trainer", "uid": "hat"}, "spec": {}}]));
+            list::<HatBinding>(
+                &mut view,
+                json!([{"metadata": metadata, "spec": {"hat": "trainer", "wearer": wearer}}]),
+            );
+            list::<Agent>(&mut view, json!([{"metadata": metadata, "spec": {"umwelt": "a"}}]));
+            list::<Umwelt>(&mut view, json!([{"metadata": metadata, "spec": {"affordances": [afforded]}}]));
+            view.outlook(snapshot::now().wall).starts["a"].clone()
+        };
+
+        assert_eq!(start("trainer"), Start::Now);
+        assert_eq!(start("tester"), Start::Open);
+    }
+
+    #[test]
+    fn the_ends_of_runs_go_with_the_access_to_their_records() {
+        let id = "0".repeat(32);
+        let record = json!({"id": id, "name": "a", "namespace": "default", "hat": "a", "keepDays": 7, "wearer": "spiffe://x/ada",
+            "member": {"name": "", "id": id}, "state": "Failed", "submittedAt": "2026-01-31T12:00:00Z", "endedAt": "2026-01-31T13:00:00Z"});
+        let mut view = ClusterView::of("a".to_owned(), String::new());
+        view.set_runs(&[from_value(record).unwrap()], Source::Live);
+
+        view.set_runs(&[], Source::Live);
+        assert_eq!(view.events().len(), 1);
+
+        view.set_runs(&[], Source::Refused);
+        assert!(view.events().is_empty());
     }
 }

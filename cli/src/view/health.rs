@@ -20,10 +20,14 @@ pub fn of_binding(binding: &HatBinding) -> Option<Trouble> {
 /// The hats of a node that have a problem, by its own report. Without an operator, as in a folder, a node is not known to be silent.
 pub fn of_node(node: &ClusterNode) -> Vec<(&HatAssignment, Problem<'_>)> {
     let Some(status) = &node.status else { return Vec::new() };
-    let mut conditions = status.conditions.iter().flatten();
-    let is_ready = !conditions.any(|found| found.type_ == condition::READY && found.status != "True");
     let (assigned, reports) = (status.hats.as_deref().unwrap_or_default(), status.worn.as_deref().unwrap_or_default());
-    health::problems(assigned, reports, is_ready).collect()
+    health::problems(assigned, reports, !is_silent(node)).collect()
+}
+
+fn is_silent(node: &ClusterNode) -> bool {
+    let mut conditions = node.status.iter().flat_map(|status| status.conditions.iter().flatten());
+
+    conditions.any(|found| found.type_ == condition::READY && found.status != "True")
 }
 
 /// What a node reports about its hats, the worst first: `trainer is Failed: …`. The silence of a node is a problem of the node.
@@ -32,11 +36,15 @@ pub fn reported(node: &ClusterNode) -> Vec<String> {
     let distinct: BTreeSet<_> = found.map(|(hat, problem)| (problem.reason, &hat.name, problem.message)).collect();
     let of_assigned = distinct.into_iter().map(|(reason, hat, message)| format!("{hat} is {reason}: {message}"));
 
-    let of_unassigned = unassigned(node).map(|worn| {
-        let cause = Problem::of_ended(worn).map(|problem| format!(": {}", problem.message));
-        format!("no new hats until it has stopped that of binding {}{}", worn.binding, cause.unwrap_or_default())
-    });
-    of_assigned.chain(of_unassigned).collect()
+    of_assigned.chain(blocking_stop(node)).collect()
+}
+
+/// Says that a node gets no hats because of [`unassigned`] ones. The last report of a node that is not ready tells nothing about that.
+pub fn blocking_stop(node: &ClusterNode) -> Option<String> {
+    unassigned(node).next().filter(|_| !is_silent(node))?;
+
+    let cause = unassigned(node).find_map(Problem::of_ended).map(|problem| format!(": {}", problem.message));
+    Some(format!("no new hats until it has stopped its earlier ones{}", cause.unwrap_or_default()))
 }
 
 /// The hats that a node still runs although it no longer has them, as after it was lost. It gets no new hats until it has stopped them.
@@ -77,4 +85,30 @@ pub fn is_fault(reason: Reason) -> bool {
 /// Whether the operator says that the hat of a binding does not work.
 pub fn is_unhealthy(binding: &HatBinding) -> bool {
     of_binding(binding).is_some_and(|(reason, _)| is_fault(reason))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn only_a_node_that_is_ready_says_once_that_it_still_stops_hats_which_it_no_longer_has() {
+        let said = |ready: &str, state: &str| {
+            let since = "2026-01-01T00:00:00Z";
+            let ready =
+                json!({"type": "Ready", "status": ready, "reason": "A", "message": "", "lastTransitionTime": since});
+            let worn =
+                ["a", "b"].map(|uid| json!({"binding": uid, "state": state, "since": since, "message": "it hangs"}));
+            let status = json!({"conditions": [ready], "worn": worn});
+
+            reported(&from_value(json!({"metadata": {}, "spec": {"class": "gpu-worker"}, "status": status})).unwrap())
+        };
+
+        assert_eq!(said("True", "Stopping"), ["no new hats until it has stopped its earlier ones: it hangs"]);
+        assert_eq!(said("True", "Running"), ["no new hats until it has stopped its earlier ones"]);
+        assert_eq!(said("True", "Stopped"), [""; 0]);
+        assert_eq!(said("False", "Stopping"), [""; 0]);
+    }
 }

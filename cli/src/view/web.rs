@@ -115,7 +115,7 @@ fn is_open(node: &ClusterNode) -> bool {
 }
 
 fn wears_unassigned(node: &ClusterNode) -> bool {
-    health::unassigned(node).next().is_some()
+    health::blocking_stop(node).is_some()
 }
 
 fn state_of(node: &ClusterNode) -> State {
@@ -211,7 +211,7 @@ mod tests {
 
         let rack = pages(&view).rack(&Selection::default());
         let states = rack.machines.items.iter().map(|it| it.groups[0].devices[0].state.words.to_string());
-        let expected = ["Free", "Unavailable", "a: ada; being stopped", "a: ada 8Gi; 16Gi left for shares"];
+        let expected = ["Unavailable", "Free", "a: ada; being stopped", "a: ada 8Gi; 16Gi left for shares"];
         assert_eq!(states.collect::<Vec<_>>(), expected);
         assert_eq!((rack.supplies[0].free, rack.supplies[0].in_use), (1, 2));
     }

@@ -227,19 +227,24 @@ async fn the_page_is_emptied_when_the_credentials_no_longer_count_although_its_w
         return;
     }
     let cluster = Cluster::start().await;
-    let reader = Reader::of(&cluster.plane).await;
-    let (_web, url) = serve(reader.command("web")).await;
     let browser = Browser::start().await;
-    browser.open(&format!("{url}rack?find={}", reader.node)).await;
-    browser.shows("#freshness", "Live").await;
-    browser.shows("#machines", &reader.node).await;
 
-    // The answer to each new request with a certificate that has expired.
-    let expired = Response::failure(StatusCode::UNAUTHORIZED, "Unauthorized", "Unauthorized");
-    reader.proxy.answer(Matcher::any(), expired, usize::MAX);
+    for may_read_policy in [true, false] {
+        let reader = Reader::of(&cluster.plane).await;
+        let ping = || Matcher::path("hatpolicies/default");
+        let refusal = |status: StatusCode| Response::failure(status, "Test", "a test says so");
+        reader.proxy.answer(ping(), refusal(StatusCode::FORBIDDEN), if may_read_policy { 0 } else { 2 });
 
-    browser.shows("#banner", "may not read this cluster").await;
-    assert_eq!(browser.text("main").await, "");
+        let (_web, url) = serve(reader.command("web")).await;
+        hatrack_testbed::soon("two pings", reader.proxy.answered(&ping(), 2)).await;
+        browser.open(&format!("{url}rack?find={}", reader.node)).await;
+        browser.shows("#machines", &reader.node).await;
+
+        // The answer to each new request with a certificate that has expired.
+        reader.proxy.answer(Matcher::any(), refusal(StatusCode::UNAUTHORIZED), usize::MAX);
+        browser.shows("#banner", "may not read this cluster").await;
+        assert_eq!(browser.text("main").await, "");
+    }
 }
 
 /// Makes `gpu-1` report that it cannot stop a hat on its one GPU, for which the request `next` asks.
@@ -276,7 +281,7 @@ async fn a_request_behind_a_hat_that_does_not_stop_has_a_bar_and_a_way_to_the_ca
         let plane = private_plane().await;
         request_behind_a_stop(&plane, is_assigned).await;
         let kubeconfig = plane.kubeconfig_for(&plane.admin_identity().unwrap()).unwrap();
-        let start = "as soon as gpu-1 has stopped an earlier hat";
+        let start = "as soon as gpu-1 has stopped an earlier hat, unless another machine is free first";
 
         let (_web, url) = serve(command(&kubeconfig, "web")).await;
         browser.open(&url).await;

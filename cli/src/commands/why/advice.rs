@@ -18,7 +18,8 @@ use jiff::tz::TimeZone;
 use kube::ResourceExt;
 
 use crate::cluster::folder::Folder;
-use crate::forecast::start::clock;
+use crate::forecast::is_taken;
+use crate::forecast::start::{Start, clock};
 use crate::hints::{cluster_option, create_first_hats};
 use crate::view::{bindings, wearer};
 
@@ -72,7 +73,7 @@ impl Advisor<'_> {
     }
 
     /// The remedy for a rule that holds the request.
-    pub fn advice(&self, held: &Held) -> String {
+    pub fn advice(&self, held: &Held, start: Option<&Start>) -> String {
         let Self { binding, folder, .. } = self;
         let (hat, name, option) = (&binding.spec.hat, self.name(), cluster_option(*folder));
         let same_wearer = |other: &HatBinding| other.spec.wearer.spiffe_id == binding.spec.wearer.spiffe_id;
@@ -122,15 +123,13 @@ impl Advisor<'_> {
             }
             Rule::NewHats => self.raise("maxNewHatsPerDay"),
             Rule::Cooldown | Rule::Warmup | Rule::Term => "only waiting helps".to_owned(),
-            Rule::Unschedulable | Rule::Exclusive => self.placement(),
+            Rule::Unschedulable | Rule::Exclusive => match start {
+                Some(Start::Behind(_, node)) => format!(
+                    "if {node} takes long to stop a hat, `hatrack nodes {node} -o wide{option}` shows what it waits for"
+                ),
+                _ => self.placement(),
+            },
         }
-    }
-
-    /// The remedy for a node that has yet to stop an earlier hat.
-    pub fn stopping(&self, node: &str) -> String {
-        let option = cluster_option(self.folder);
-
-        format!("if {node} takes long to stop a hat, `hatrack nodes {node} -o wide{option}` shows what it waits for")
     }
 
     /// The binding as the arguments of a command.
@@ -194,20 +193,7 @@ impl Advisor<'_> {
 
     /// The advice for a request that only waits for others.
     fn turn(&self) -> Option<String> {
-        // Where the devices differ, the misfit is about one that is free.
-        let has_hats = |node: &str| {
-            let is_there =
-                |other: &HatBinding| other.status.as_ref().is_some_and(|it| it.node_name.as_deref() == Some(node));
-            self.world.bindings().any(|(_, other)| is_there(other))
-        };
-        let is_taken = |(node, fit): &NodeFit| {
-            fit.as_ref().is_err_and(|misfit| match Lack::of(misfit) {
-                Some(lack) => [Lack::FreeCores, Lack::FreeMemory, Lack::FreeVolume, Lack::Reservation].contains(&lack),
-                None if matches!(misfit, Misfit::Selector { .. } | Misfit::TooSmall { .. }) => has_hats(node),
-                None => matches!(misfit, Misfit::InUse(_) | Misfit::TooFew { in_use: true, .. }),
-            })
-        };
-        if !self.nodes.iter().any(is_taken) || never(self.world, self.uid, self.now).is_some() {
+        if !self.nodes.iter().any(|fit| is_taken(self.world, fit)) || never(self.world, self.uid, self.now).is_some() {
             return None;
         }
 
@@ -267,12 +253,11 @@ impl Advisor<'_> {
         }
     }
 
-    /// The remedy if a node would do that is cordoned or still stopping a hat, or whose devices are out of order.
+    /// The remedy if a node would do that is cordoned, or whose devices are out of order.
     fn maintenance(&self) -> Option<String> {
         let option = cluster_option(self.folder);
         let advice = |(node, fit): &NodeFit| match fit.as_ref().err()? {
             Misfit::Cordoned => Some(format!("{node} takes hats again after `hatrack node uncordon {node}{option}`")),
-            Misfit::Stopping => Some(self.stopping(node)),
             Misfit::Unusable { reason, .. } if reason == "NoShares" => Some(format!(
                 "upgrade the agent of {node}, and start its new `hatrack-dra` if it takes runs: older ones know no shares"
             )),

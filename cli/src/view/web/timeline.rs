@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use hatrack_api::batch::Batch;
-use hatrack_api::{ClusterNode, HatBinding};
+use hatrack_api::{ClusterNode, Hat, HatBinding};
 use hatrack_web::Selection;
 use hatrack_web::model::{Certainty, DeviceRow, Request, Schedule, State, Term, Text, Timeline, Tone};
 use jiff::{SignedDuration, Timestamp};
@@ -157,12 +157,9 @@ impl Pages<'_> {
         let predicted = outlook.places.get(uid).cloned();
 
         let place = match &start {
-            Start::By(at, node) => predicted.filter(|place| place.node == *node).unwrap_or_else(|| {
-                let hat = self.view.hats.all.iter().find(|hat| hat.name_any() == binding.spec.hat);
-                let term = binding.spec.term_seconds.or_else(|| hat?.spec.term_seconds).filter(|seconds| *seconds > 0);
-                let until = term.and_then(|seconds| at.checked_add(SignedDuration::from_secs(seconds)).ok());
-                Place { node: node.clone(), devices: vec![RESERVED.to_owned()], share: None, from: *at, until }
-            }),
+            Start::By(_, node) => {
+                predicted.filter(|place| place.node == *node).or_else(|| reserved(binding, &self.view.hats.all))?
+            }
             _ => predicted?,
         };
         let spec = &binding.spec;
@@ -285,10 +282,39 @@ impl Pages<'_> {
     }
 }
 
+/// The place of a reservation. The term includes the warmup, so it begins before the promised time.
+fn reserved(binding: &HatBinding, hats: &[Hat]) -> Option<Place> {
+    let reservation = binding.status.as_ref()?.reservation.as_ref()?;
+    let hat = hats.iter().find(|hat| hat.name_any() == binding.spec.hat);
+    let term = binding.spec.term_seconds.or_else(|| hat?.spec.term_seconds).filter(|seconds| *seconds > 0);
+
+    let from = reservation.starts_by.0;
+    let until = term.and_then(|seconds| from.checked_add(SignedDuration::from_secs(seconds)).ok());
+    Some(Place { node: reservation.node_name.clone(), devices: vec![RESERVED.to_owned()], share: None, from, until })
+}
+
 const fn certainty(start: &Start) -> Option<Certainty> {
     match start {
         Start::By(..) => Some(Certainty::Promised),
         Start::Now | Start::About(_) | Start::Behind(..) => Some(Certainty::Estimated),
         Start::After(_) | Start::Open | Start::Never(_) => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn the_warmup_of_a_reservation_does_not_prolong_its_term() {
+        let spec = json!({"hat": "a", "wearer": {"spiffeID": "spiffe://x/ada"}, "termSeconds": 3600});
+        let reservation = json!({"nodeName": "gpu-1", "startsBy": "2026-01-31T12:00:00Z", "warmupSeconds": 900});
+        let binding = json!({"metadata": {}, "spec": spec, "status": {"phase": "Pending", "reservation": reservation}});
+
+        let place = reserved(&from_value(binding).unwrap(), &[]).unwrap();
+
+        assert_eq!(format!("{} {}", place.from, place.until.unwrap()), "2026-01-31T12:00:00Z 2026-01-31T13:00:00Z");
     }
 }

@@ -1,0 +1,216 @@
+//! The starts that only a simulation can tell.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use hatrack_api::hat_swap::HatSwapSpec;
+use hatrack_api::{HatBinding, rank};
+use hatrack_hats::throttles::{Held, Rule};
+use hatrack_hats::{Moment, World, placement, succession, why};
+use jiff::{SignedDuration, Timestamp};
+
+use super::{Effort, Outlook, Place, Start, Starts};
+use crate::cluster::snapshot::Snapshot;
+use crate::forecast::{Simulation, is_taken};
+
+/// How far the forecast looks ahead.
+const HORIZON: SignedDuration = SignedDuration::from_hours(24 * 30);
+
+/// Simulates until each of the `open` requests has started, or the effort is spent.
+pub fn simulate(snapshot: &Snapshot, world: World, now: Moment, mut open: BTreeSet<String>, effort: Effort) -> Outlook {
+    let mut ahead = Simulation::new(snapshot, world.clone(), now);
+    let stops = awaited_stops(snapshot, &world, &ahead, now);
+    let until = now.wall.checked_add(HORIZON).unwrap_or(Timestamp::MAX);
+    let mut outlook = Outlook::default();
+
+    loop {
+        for record in std::mem::take(&mut ahead.records).into_iter().map(|record| record.spec) {
+            let Some(outcome) = record.outcome.filter(|outcome| outcome.phase.is_worn()) else { continue };
+            let Some(binding) = record.binding_ref.filter(|binding| open.remove(&binding.uid)) else { continue };
+
+            let start = match stops.get(&binding.uid) {
+                Some(node) => Start::Behind(now.wall, node.clone()),
+                None if ahead.at.wall == now.wall => Start::Now,
+                None => Start::About(outcome.warmup_ends_at.map_or(ahead.at.wall, |ends| ends.0.max(ahead.at.wall))),
+            };
+            outlook.starts.insert(binding.uid.clone(), start);
+
+            let place = |node| Place {
+                node,
+                devices: outcome.devices,
+                share: outcome.share,
+                from: record.occurred_at.0,
+                until: outcome.expires_at.map(|end| end.0),
+            };
+            outlook.places.extend(outcome.node_name.map(|node| (binding.uid, place(node))));
+        }
+
+        if open.is_empty() || ahead.work >= effort as usize || ahead.next.is_none_or(|next| next.wall > until) {
+            break;
+        }
+        ahead.advance();
+    }
+
+    // Nothing starts before the next decision.
+    let end = ahead.next.map_or(until, |next| next.wall.min(until));
+    outlook.starts.extend(beyond(&ahead, open, end));
+    outlook
+}
+
+/// By UID, the node for which a request waits that a new simulation has admitted. There a node stops its hats at once, but one that hangs
+/// never does.
+fn awaited_stops(snapshot: &Snapshot, world: &World, ahead: &Simulation, now: Moment) -> BTreeMap<String, String> {
+    let admitted = || ahead.records.iter().filter_map(|record| admission(&record.spec));
+    // The ranks of a job start together.
+    let job = |uid: &str| world.binding(uid).and_then(rank::job_of).unwrap_or_else(|| uid.to_owned());
+
+    let on_stopping = admitted().filter(|(_, node)| snapshot.is_stopping(node));
+    let by_job: BTreeMap<String, &str> = on_stopping.map(|(uid, node)| (job(uid), node)).collect();
+
+    let awaited = |(uid, _): (&str, &str)| {
+        let node = by_job.get(&job(uid))?;
+        why(world, uid, now)?.is_err().then(|| (uid.to_owned(), (*node).to_owned()))
+    };
+    admitted().filter_map(awaited).collect()
+}
+
+/// The UID of a binding that a record puts on a node, and that node.
+fn admission(record: &HatSwapSpec) -> Option<(&str, &str)> {
+    let outcome = record.outcome.as_ref().filter(|outcome| outcome.phase.is_worn())?;
+
+    Some((&record.binding_ref.as_ref()?.uid, outcome.node_name.as_ref()?))
+}
+
+/// The starts of the requests that still wait at the end of a simulation.
+fn beyond(ahead: &Simulation, open: BTreeSet<String>, end: Timestamp) -> Starts {
+    let Simulation { world, at, .. } = ahead;
+
+    // Hats that renew keep the clock running, also for a request that waits for people.
+    let ends = |(_, binding): (&str, &HatBinding)| {
+        binding.status.as_ref().is_some_and(|status| status.phase.is_worn() && status.expires_at.is_some())
+            && !world.hat(&binding.spec.hat).is_some_and(|hat| succession::renews(hat, binding))
+    };
+    let has_terms = world.bindings().any(ends);
+
+    let lacks_only_room = |uid: &str| {
+        placement::per_node(world, uid, *at)
+            .is_none_or(|fits| fits.iter().any(|fit| fit.1.is_ok() || is_taken(world, fit)))
+    };
+    // The runs of a sweep have the same message, which counts the misfits of all nodes.
+    let mut by_message = BTreeMap::new();
+    let mut time_helps = |uid: &str, held: Held| match held.rule {
+        _ if held.until.is_some() => true,
+        Rule::MaxWearers | Rule::MaxBindings => has_terms,
+        Rule::Unschedulable => has_terms && *by_message.entry(held.message).or_insert_with(|| lacks_only_room(uid)),
+        _ => false,
+    };
+
+    let start = |uid: String| {
+        let helps = why(world, &uid, *at).and_then(Result::err).is_some_and(|held| time_helps(&uid, held));
+        (uid, if helps { Start::After(end) } else { Start::Open })
+    };
+    open.into_iter().map(start).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use hatrack_api::ClusterNode;
+    use serde_json::{Value, from_value, json};
+
+    use super::super::{of, of_all};
+    use super::*;
+    use crate::cluster::snapshot;
+
+    const LONG_AGO: &str = "2026-01-01T00:00:00Z";
+
+    fn condition(kind: &str, status: &str) -> Value {
+        json!({"type": kind, "status": status, "reason": "A", "message": "", "lastTransitionTime": LONG_AGO})
+    }
+
+    /// A machine with one GPU, and these further fields of its status.
+    fn node(name: &str, fields: Value) -> ClusterNode {
+        let gpu = json!({"name": "gpu-0", "class": "gpu", "health": {"state": "Ready", "reason": "A"}});
+        let system =
+            json!({"architecture": "x86_64", "kernelVersion": "6.12", "memory": "128Gi", "cpu": {"threads": 32}});
+        let conditions = [condition("Ready", "True"), condition("StartsPods", "True")];
+        let mut status = json!({"conditions": conditions, "devices": [gpu], "system": system, "runs": true});
+        status.as_object_mut().unwrap().extend(from_value::<serde_json::Map<_, _>>(fields).unwrap());
+
+        from_value(json!({"metadata": {"name": name, "uid": name}, "spec": {"class": "gpu-worker"}, "status": status}))
+            .unwrap()
+    }
+
+    fn reporting(state: &str) -> Value {
+        json!({"worn": [{"binding": "gone", "state": state, "since": LONG_AGO}]})
+    }
+
+    /// A request for a GPU. Those whose names begin with the same letter are of one wearer.
+    fn request(name: &str, run: &Value) -> HatBinding {
+        let spec = json!({"hat": "a", "wearer": {"spiffeID": format!("spiffe://x/{}", &name[..1])}, "run": run});
+
+        from_value(json!({"metadata": {"name": name, "namespace": "default", "uid": name}, "spec": spec})).unwrap()
+    }
+
+    fn run(batch: &Value) -> Value {
+        json!({"image": "a", "size": "small", "command": ["a"], "keep": true, "batch": batch})
+    }
+
+    /// The term of its hat is longer than the forecast.
+    fn cluster(nodes: Vec<ClusterNode>, bindings: Vec<HatBinding>) -> Snapshot {
+        let requirements = json!({"devices": [{"name": "gpu", "class": "gpu"}]});
+        let run = json!({"images": ["*"], "sizes": [{"name": "small", "cpu": 1, "memory": "1Gi"}], "maxNodes": 2});
+        let spec = json!({"requirements": requirements, "termSeconds": 2 * HORIZON.as_secs(), "run": run});
+
+        Snapshot {
+            hats: vec![from_value(json!({"metadata": {"name": "a", "uid": "hat"}, "spec": spec})).unwrap()],
+            policies: vec![from_value(json!({"metadata": {"name": "default"}, "spec": {}})).unwrap()],
+            bindings,
+            nodes,
+            ..Snapshot::default()
+        }
+    }
+
+    #[test]
+    fn a_request_does_not_start_now_on_a_machine_that_is_still_stopping_a_hat() {
+        let now = snapshot::now();
+        let start = |state: &str, is_folder: bool| {
+            let snapshot = cluster(vec![node("gpu-1", reporting(state))], vec![request("b", &Value::Null)]);
+            of(&Snapshot { is_folder, ..snapshot }, "b", now, Effort::Quick).unwrap()
+        };
+
+        assert_eq!(start("Stopping", false), Start::Behind(now.wall, "gpu-1".to_owned()));
+        assert_eq!(start("Stopping", false).short(now.wall, &jiff::tz::TimeZone::UTC), "after a stop");
+        assert_eq!(start("Stopped", false), Start::Now);
+        assert_eq!(start("Stopping", true), Start::Now);
+    }
+
+    #[test]
+    fn each_rank_of_a_job_waits_for_the_one_machine_that_is_still_stopping_a_hat() {
+        let now = snapshot::now();
+        let rank = |index: u32| {
+            let member = json!({"name": "b", "id": "0", "index": index, "count": 2});
+            request(&format!("b-{index}"), &run(&json!({"member": member, "multiNode": true})))
+        };
+        let nodes = vec![node("gpu-1", json!({})), node("gpu-2", reporting("Stopping"))];
+        let snapshot = cluster(nodes, vec![rank(0), rank(1)]);
+
+        for uid in ["b-0", "b-1"] {
+            assert_eq!(
+                of(&snapshot, uid, now, Effort::Quick),
+                Some(Start::Behind(now.wall, "gpu-2".to_owned())),
+                "{uid}"
+            );
+        }
+    }
+
+    #[test]
+    fn only_a_request_that_lacks_room_starts_after_the_end_of_the_forecast() {
+        let now = snapshot::now();
+        let without_pods = json!({"conditions": [condition("Ready", "True"), condition("StartsPods", "False")]});
+        let requests = vec![request("b", &Value::Null), request("c", &Value::Null), request("d", &run(&Value::Null))];
+
+        let starts = of_all(&cluster(vec![node("gpu-1", without_pods)], requests), now, Effort::Quick);
+
+        let expected = [Start::Now, Start::After(now.wall + HORIZON), Start::Open];
+        assert_eq!(Vec::from_iter(starts.into_values()), expected);
+    }
+}
