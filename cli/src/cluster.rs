@@ -102,6 +102,13 @@ impl Cluster {
         Ok(snapshot)
     }
 
+    /// A warning for a user whose request waits while no operator leads. `None` also if the user may not find that out.
+    pub async fn missing_operator(&self) -> Option<String> {
+        let Self::Kubernetes(kubernetes) = self else { return None };
+
+        kubernetes.missing_operator().await
+    }
+
     /// The objects in a namespace, or in all namespaces. No copy of them is kept.
     pub async fn list_in<K: Namespaced>(&self, namespace: Option<&str>) -> anyhow::Result<Vec<K>> {
         match self {

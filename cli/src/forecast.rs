@@ -1,14 +1,15 @@
 //! Predicts the next transitions: runs the scheduler on a copy of the cluster with a simulated clock.
 //!
-//! The forecast assumes that nobody changes the cluster, that nodes stay present or absent, and that they stop hats immediately.
-//! Only [`start`] tells that a request waits for a node that is stopping one at present.
+//! The forecast assumes that nobody changes the cluster, that nodes stay present or absent, and that they stop hats immediately,
+//! except those that are stuck. Only [`start`] tells that a request waits for a node that is stopping one at present.
 
 pub mod start;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use hatrack_api::HatSwap;
+use hatrack_api::cluster_node::WornHat;
 use hatrack_api::hat_binding::Phase;
 use hatrack_api::hat_swap::SwapEvent;
 use hatrack_hats::explain::{Lack, Misfit};
@@ -49,7 +50,7 @@ pub struct Forecast {
 
 /// Predicts the transitions from `now` on.
 pub fn forecast(snapshot: &Snapshot, now: Moment, horizon: Horizon) -> Forecast {
-    let mut ahead = Simulation::new(snapshot, snapshot.world(now), now);
+    let mut ahead = Simulation::new(snapshot, snapshot.world(now), now, snapshot.stuck_hats(now.wall));
     let due = std::mem::take(&mut ahead.records);
     let world = ahead.world.clone();
 
@@ -90,17 +91,19 @@ struct Simulation {
     records: Vec<HatSwap>,
     /// The nodes whose agents have something to report.
     assigned: BTreeSet<String>,
+    /// The hats that never stop: their nodes by the UIDs of their bindings.
+    stuck: BTreeMap<String, String>,
     /// A measure of the time that all decisions have taken.
     work: usize,
 }
 
 impl Simulation {
     /// The world of a snapshot, after the transitions that are due now.
-    fn new(snapshot: &Snapshot, mut world: World, now: Moment) -> Self {
+    fn new(snapshot: &Snapshot, mut world: World, now: Moment, stuck: BTreeMap<String, String>) -> Self {
         snapshot.renew_leases(&mut world, now.after(FOR_EVER));
 
         let assigned = snapshot.nodes.iter().map(ResourceExt::name_any).collect();
-        let mut simulation = Self { world, at: now, next: Some(now), records: vec![], assigned, work: 0 };
+        let mut simulation = Self { world, at: now, next: Some(now), records: vec![], assigned, stuck, work: 0 };
         simulation.advance();
         simulation
     }
@@ -142,7 +145,11 @@ impl Simulation {
         for name in std::mem::take(&mut self.assigned) {
             let Some(view) = self.world.node(&name) else { continue };
             let mut node = view.object();
-            let worn = reported_hats(&node, self.at.wall, |_| false);
+            let is_stuck = |worn: &WornHat| self.stuck.get(&worn.binding) == Some(&name);
+            let mut worn = reported_hats(&node, self.at.wall, |_| false);
+            worn.retain(|worn| !is_stuck(worn));
+            worn.extend(view.worn().iter().filter(|worn| is_stuck(worn)).cloned());
+
             if worn != view.worn() {
                 node.status.get_or_insert_default().worn = Some(worn);
                 let version = node.resource_version().and_then(|version| version.parse::<u64>().ok());

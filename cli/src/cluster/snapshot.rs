@@ -3,11 +3,12 @@
 //! In Kubernetes, a node is present if its condition `Ready` is True. In a folder, nobody watches Leases: a node is present while its manifest
 //! exists, unless this condition is not True. Its hats are lost when the manifest is deleted, or when the scheduler has fenced it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use hatrack_api::cluster_node::{WornHat, WornState, condition, ready};
+use hatrack_api::cluster_node::{HatAssignment, WornHat, WornState, condition, ready};
 use hatrack_api::{Agent, ClusterNode, Hat, HatBinding, HatPolicy, HatSwap, Umwelt};
+use hatrack_hats::world::STUCK_AFTER;
 use hatrack_hats::{Action, Moment, World};
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, MicroTime, ObjectMeta, Time};
@@ -101,10 +102,20 @@ impl Snapshot {
     /// Whether a node reports a hat that it should have stopped. In a folder, the next decision writes these reports itself.
     pub fn is_stopping(&self, name: &str) -> bool {
         let node = self.nodes.iter().find(|node| node.metadata.name.as_deref() == Some(name));
-        let Some(status) = node.and_then(|node| node.status.as_ref()).filter(|_| !self.is_folder) else { return false };
-        let is_wanted = |binding: &str| status.hats.iter().flatten().any(|hat| hat.binding == binding && hat.is_worn());
 
-        status.worn.iter().flatten().any(|worn| worn.state != WornState::Stopped && !is_wanted(&worn.binding))
+        !self.is_folder && node.is_some_and(|node| stops(node).next().is_some())
+    }
+
+    /// By the UID of its binding, the node of each hat that has been stopping for so long that the scheduler no longer counts on it.
+    pub fn stuck_hats(&self, now: Timestamp) -> BTreeMap<String, String> {
+        let is_stuck = |since: &Time| now.duration_since(since.0).as_secs() >= STUCK_AFTER;
+        let mut stuck = BTreeMap::new();
+
+        for node in self.nodes.iter().filter(|node| !self.is_folder && self.is_present(node)) {
+            let found = stops(node).filter(|(_, since)| since.is_some_and(is_stuck));
+            stuck.extend(found.map(|(worn, _)| (worn.binding.clone(), node.name_any())));
+        }
+        stuck
     }
 
     fn is_present(&self, node: &ClusterNode) -> bool {
@@ -141,6 +152,20 @@ impl Snapshot {
     }
 }
 
+/// The reports of the hats that a node should have stopped, each with the time since when, if that is known.
+fn stops(node: &ClusterNode) -> impl Iterator<Item = (&WornHat, Option<&Time>)> {
+    node.status.iter().flat_map(|status| {
+        let running = status.worn.iter().flatten().filter(|worn| worn.state != WornState::Stopped);
+
+        running.filter_map(|worn| {
+            let assigned = status.hats.iter().flatten().find(|hat| hat.binding == worn.binding);
+            let told = assigned.and_then(|hat| hat.stopping_since.as_ref());
+            let reported = (worn.state == WornState::Stopping).then_some(&worn.since);
+            (!assigned.is_some_and(HatAssignment::is_worn)).then_some((worn, told.or(reported)))
+        })
+    })
+}
+
 fn ready_condition(node: &ClusterNode) -> Option<&Condition> {
     let conditions = node.status.as_ref()?.conditions.as_deref()?;
     conditions.iter().find(|found| found.type_ == condition::READY)
@@ -165,7 +190,7 @@ pub fn reported_hats(node: &ClusterNode, now: Timestamp, is_running: impl Fn(&st
     let status = node.status.as_ref();
     let assigned = status.and_then(|status| status.hats.as_deref()).unwrap_or_default();
     let before = status.and_then(|status| status.worn.as_deref()).unwrap_or_default();
-    let report = |hat: &hatrack_api::cluster_node::HatAssignment| {
+    let report = |hat: &HatAssignment| {
         let state = match (hat.is_worn(), is_running(&hat.binding)) {
             (true, _) => WornState::Running,
             (false, true) => WornState::Stopping,

@@ -37,6 +37,12 @@ pub async fn run(options: &Bindings, printer: &Printer) -> anyhow::Result<Exit> 
     let is_table = matches!(options.output.output, Format::Table | Format::Wide);
     let starts = if is_table { start::of_listed(&cluster, &found).await } else { Starts::new() };
     options.print_with(&mut found, &starts, printer)?;
+    if !starts.is_empty()
+        && let Some(warning) = cluster.missing_operator().await
+    {
+        printer.note(&warning);
+    }
+
     list::report_ignored::<HatBinding>(&cluster, printer)?;
     if is_empty {
         let option = cluster_option(cluster.folder());

@@ -64,7 +64,8 @@ pub async fn run(options: &Why, printer: &Printer) -> anyhow::Result<Exit> {
         }
         several => return Err(ambiguous(several).into()),
     };
-    let answer = Answer::of(&snapshot, cluster.folder(), binding, snapshot::now()).with_record(&cluster, binding).await;
+    let answer = Answer::of(&snapshot, cluster.folder(), binding, snapshot::now());
+    let answer = answer.with_record(&cluster, binding).await.with_operator(&cluster).await;
     let output = options.output.output;
     if !printer.structured(output, &answer)? {
         let text = match output {
@@ -126,7 +127,7 @@ pub async fn answer(cluster: &Cluster, namespace: &str, name: &str) -> anyhow::R
         };
     };
     let answer = Answer::of(&snapshot, cluster.folder(), binding, snapshot::now());
-    Ok(serde_json::to_value(answer.with_record(cluster, binding).await)?)
+    Ok(serde_json::to_value(answer.with_record(cluster, binding).await.with_operator(cluster).await)?)
 }
 
 fn ambiguous(bindings: &[&HatBinding]) -> CommandError {
@@ -296,6 +297,14 @@ impl Answer {
         }
     }
 
+    /// Adds that no operator would admit a request that waits.
+    async fn with_operator(mut self, cluster: &Cluster) -> Self {
+        if self.phase == Phase::Pending {
+            self.changes.splice(..0, cluster.missing_operator().await);
+        }
+        self
+    }
+
     fn is_faulty(&self) -> bool {
         self.run_waits.is_some() || self.problem.as_ref().is_some_and(|problem| health::is_fault(problem.reason))
     }
@@ -410,7 +419,7 @@ fn effect_of_waiting(start: &Start, now: Timestamp) -> String {
             )
         }
         Start::After(at) => format!("waiting does not help within {}", age::between(now, *at)),
-        Start::Behind(_, node) => format!("waiting: the request proceeds when {node} has stopped an earlier hat"),
+        Start::Behind(_, node) => format!("waiting helps once {node} has stopped an earlier hat"),
         Start::Open | Start::Never(_) => "waiting does not help".to_owned(),
     }
 }

@@ -27,7 +27,7 @@ pub enum Start {
     About(Timestamp),
     /// The forecast has ended at this time, while others were still starting.
     After(Timestamp),
-    /// It could start at this time, but this node has yet to stop an earlier hat. For a multi-node job, it can be that of another rank.
+    /// At this time it waits for this node, which has yet to stop an earlier hat. For a multi-node job, it can be that of another rank.
     Behind(Timestamp, String),
     /// Not before somebody acts: co-signs, takes off a hat without a term, or brings a machine back.
     Open,
@@ -132,7 +132,7 @@ impl Start {
             Self::About(_) => format!("{short}, if every hat is worn for its whole term and nobody else asks"),
             Self::After(_) => format!("{short}, where the forecast ends"),
             Self::Behind(_, node) => {
-                format!("as soon as {node} has stopped an earlier hat, unless another machine is free first")
+                format!("only after {node} has stopped an earlier hat, or another machine is free")
             }
             Self::Open => "only when somebody changes something".to_owned(),
             Self::Never(reason) => format!("{short}, because {reason}"),
@@ -203,7 +203,7 @@ fn predict(
         starts.extend(known.map(|start| (uid.to_owned(), start)));
     }
 
-    let mut outlook = if open.is_empty() { Outlook::default() } else { simulate(snapshot, world, now, open, effort) };
+    let mut outlook = if open.is_empty() { Outlook::default() } else { simulate(snapshot, &world, now, open, effort) };
 
     outlook.starts.extend(starts);
     outlook

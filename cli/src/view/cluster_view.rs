@@ -23,7 +23,7 @@ use crate::cluster::copies::Copies;
 use crate::cluster::kind::Kind;
 use crate::cluster::snapshot::{self, Snapshot};
 use crate::cluster::watch::Change;
-use crate::forecast::start::{self, Effort, Outlook};
+use crate::forecast::start::{self, Effort, Outlook, Start};
 
 /// Maximum number of events.
 const MAX_EVENTS: usize = 200;
@@ -461,7 +461,9 @@ impl ClusterView {
 
         let mut cached = self.forecast.lock().unwrap_or_else(PoisonError::into_inner);
         let hundreds = u32::try_from((self.nodes.all.len() + self.bindings.all.len()) / 100).unwrap_or(u32::MAX);
-        let pause = if cached.is_outdated { FORECAST_PAUSE.saturating_mul(hundreds) } else { FORECAST_AGE };
+        let is_overdue = |start: &Start| matches!(start, Start::By(at, _) | Start::About(at) if *at < now);
+        let is_outdated = cached.is_outdated || cached.outlook.starts.values().any(is_overdue);
+        let pause = if is_outdated { FORECAST_PAUSE.saturating_mul(hundreds) } else { FORECAST_AGE };
         if cached.made_at.is_none_or(|at| now.duration_since(at).unsigned_abs() >= pause.min(FORECAST_AGE)) {
             let mut snapshot = Snapshot { is_folder: self.is_folder, ..self.snapshot() };
             if self.agents.source.has_list() && self.umwelts.source.has_list() {
@@ -533,7 +535,6 @@ mod tests {
     use serde_json::{Value, from_value, json};
 
     use super::*;
-    use crate::forecast::start::Start;
 
     fn list<K: ViewKind>(view: &mut ClusterView, objects: Value) {
         view.apply(Change::All(from_value::<Vec<K>>(objects).unwrap()), Timestamp::UNIX_EPOCH);
@@ -560,6 +561,21 @@ mod tests {
 
         assert_eq!(start("trainer"), Start::Now);
         assert_eq!(start("tester"), Start::Open);
+    }
+
+    #[test]
+    fn a_promise_that_is_overdue_is_forecast_again_although_nothing_has_changed() {
+        let at = |second| Timestamp::from_second(second).unwrap();
+        let spec = json!({"hat": "a", "wearer": {"spiffeID": "spiffe://x/ada"}});
+        let status = json!({"phase": "Pending", "reservation": {"nodeName": "gpu-1", "startsBy": at(0)}});
+        let mut view = ClusterView::default();
+        list::<ClusterNode>(&mut view, json!([]));
+        list::<HatPolicy>(&mut view, json!([]));
+        list::<Hat>(&mut view, json!([]));
+        list::<HatBinding>(&mut view, json!([{"metadata": {"name": "a", "uid": "a"}, "spec": spec, "status": status}]));
+
+        assert_eq!(view.outlook(at(29)).starts["a"].time(), Some(at(30)));
+        assert_eq!(view.outlook(at(31)).starts["a"].time(), None);
     }
 
     #[test]

@@ -111,6 +111,11 @@ pub fn holders<'a>(node: &'a ClusterNode, device: &str) -> impl Iterator<Item = 
     hats.filter(move |hat| hat.devices.iter().any(|used| used == device))
 }
 
+/// Whether only hats that have ended still hold a device.
+pub fn is_being_stopped(node: &ClusterNode, device: &str) -> bool {
+    holders(node, device).next().is_some() && !holders(node, device).any(HatAssignment::is_worn)
+}
+
 /// The hat and the wearer that use a device: `trainer: farm/ada`. For a shared card: `notebook: ada 8Gi, bob 8Gi`.
 pub fn user(node: &ClusterNode, device: &str) -> Option<String> {
     let mut by_hat: BTreeMap<&str, Vec<String>> = BTreeMap::new();

@@ -248,7 +248,7 @@ async fn the_page_is_emptied_when_the_credentials_no_longer_count_although_its_w
 }
 
 /// Makes `gpu-1` report that it cannot stop a hat on its one GPU, for which the request `next` asks.
-async fn request_behind_a_stop(plane: &ControlPlane, is_assigned: bool) {
+async fn request_behind_a_stop(plane: &ControlPlane, is_assigned: bool, since: &str) {
     let admin = plane.admin().await.unwrap();
     let now = "2026-01-31T12:00:00Z";
 
@@ -256,7 +256,7 @@ async fn request_behind_a_stop(plane: &ControlPlane, is_assigned: bool) {
     let ready = json!({"type": "Ready", "status": "True", "reason": "Said", "message": "", "lastTransitionTime": now});
     let gpu = json!({"name": "gpu-0", "class": "gpu", "health": {"state": "Ready", "reason": "Said"}});
     let ended = json!({"binding": "gone", "name": "trainer", "wearer": "spiffe://x/people/bo", "phase": "Revoked", "devices": ["gpu-0"]});
-    let worn = json!({"binding": "gone", "state": "Stopping", "since": now, "message": "job.service hangs"});
+    let worn = json!({"binding": "gone", "state": "Stopping", "since": since, "message": "job.service hangs"});
     let hats = Vec::from_iter(is_assigned.then_some(ended));
     let status = json!({"conditions": [ready], "devices": [gpu], "hats": hats, "worn": [worn]});
     write_without_policies(plane, &node, status).await;
@@ -271,31 +271,40 @@ async fn request_behind_a_stop(plane: &ControlPlane, is_assigned: bool) {
 }
 
 #[tokio::test]
-async fn a_request_behind_a_hat_that_does_not_stop_has_a_bar_and_a_way_to_the_cause() {
+async fn a_request_behind_a_hat_that_does_not_stop_is_told_so_and_led_to_the_cause() {
     if !has(&PROGRAMS) {
         return;
     }
     let browser = Browser::start().await;
 
-    for is_assigned in [true, false] {
+    // The second stop is stuck, and the first never gets that old.
+    for (is_assigned, since, bars) in [(true, "2999-01-01T00:00:00Z", 1), (false, "2000-01-01T00:00:00Z", 0)] {
         let plane = private_plane().await;
-        request_behind_a_stop(&plane, is_assigned).await;
+        request_behind_a_stop(&plane, is_assigned, since).await;
         let kubeconfig = plane.kubeconfig_for(&plane.admin_identity().unwrap()).unwrap();
-        let start = "as soon as gpu-1 has stopped an earlier hat, unless another machine is free first";
+        let start = "only after gpu-1 has stopped an earlier hat, or another machine is free";
 
         let (_web, url) = serve(command(&kubeconfig, "web")).await;
         browser.open(&url).await;
         browser.shows("main", start).await;
-        assert_eq!(browser.evaluate("document.querySelectorAll('.schedule svg .estimated').length").await, 1);
+        assert_eq!(browser.evaluate("document.querySelectorAll('.schedule svg .estimated').length").await, bars);
+        browser.shows(".schedule", if is_assigned { "Being stopped" } else { "still stopping a hat" }).await;
         fits_each_window(&browser, &format!("stopping-{is_assigned}")).await;
+
+        browser.open(&format!("{url}rack")).await;
+        assert!(!browser.shows("#machines", "job.service hangs").await.contains("doctor"));
 
         let why: Value = serde_json::from_str(&run(&kubeconfig, "why next -o json").await.stdout).unwrap();
         assert_eq!(why["start"]["text"], start, "{why}");
         let changes = [
+            "no operator is running. No request starts without it: run `hatrack doctor` to see why",
             "if gpu-1 takes long to stop a hat, `hatrack nodes gpu-1 -o wide` shows what it waits for",
-            "waiting: the request proceeds when gpu-1 has stopped an earlier hat",
+            "waiting helps once gpu-1 has stopped an earlier hat",
         ];
         assert_eq!(why["changes"], json!(changes));
+
+        let listed = run(&kubeconfig, "bindings").await;
+        assert!(listed.stdout.contains("after a stop") && listed.stderr.contains(changes[0]), "{}", listed.stderr);
 
         let node = run(&kubeconfig, "nodes gpu-1 -o wide").await.stdout;
         assert!(node.contains("job.service hangs"), "{node}");

@@ -48,6 +48,7 @@ use self::node_index::NodeIndex;
 pub(crate) use self::records::RecordName;
 use self::records::Records;
 pub use self::records::{Evicted, Tally};
+pub use self::room::STUCK_AFTER;
 use self::small_multimap::SmallMultimap;
 pub use self::unreadable::ObjectKey;
 pub use self::work_queue::Outlook;

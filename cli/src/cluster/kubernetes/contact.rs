@@ -1,12 +1,16 @@
 //! Small questions that a program which watches the cluster asks again and again.
 
 use hatrack_api::{HatPolicy, SYSTEM_NAMESPACE, hat_policy};
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::Api;
 
 use super::{Error, Kubernetes, failed};
+use crate::clock;
 use crate::people::LEADER;
+
+/// An operator that leads renews its Lease many times within this.
+const SILENCE: SignedDuration = SignedDuration::from_mins(1);
 
 impl Kubernetes {
     /// Fails if the API server is unreachable, or if the user may not read the policy.
@@ -23,5 +27,35 @@ impl Kubernetes {
 
         let held = lease.filter(|lease| lease.holder_identity.as_ref().is_some_and(|holder| !holder.is_empty()));
         Ok(held.and_then(|lease| lease.renew_time).map(|time| time.0))
+    }
+
+    /// See [`Cluster::missing_operator`](crate::cluster::Cluster::missing_operator).
+    pub async fn missing_operator(&self) -> Option<String> {
+        lack_of_leader(self.leader_renewed_at().await.ok()?, clock::now())
+    }
+}
+
+fn lack_of_leader(renewed: Option<Timestamp>, now: Timestamp) -> Option<String> {
+    let finding = match renewed.map(|renewed| now.duration_since(renewed)) {
+        None => "no operator is running".to_owned(),
+        Some(age) if age < SILENCE => return None,
+        Some(age) => format!("the operator has been silent for {}s, unless a clock is wrong", age.as_secs()),
+    };
+
+    Some(format!("{finding}. No request starts without it: run `hatrack doctor` to see why"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_operator_is_missing_if_nobody_holds_the_lease_or_it_is_a_minute_old() {
+        let at = |second| Timestamp::from_second(second).unwrap();
+
+        assert!(lack_of_leader(None, at(0)).unwrap().starts_with("no operator is running"));
+        assert!(lack_of_leader(Some(at(0)), at(60)).unwrap().contains("silent for 60s"));
+        assert_eq!(lack_of_leader(Some(at(0)), at(59)), None);
+        assert_eq!(lack_of_leader(Some(at(3600)), at(0)), None);
     }
 }

@@ -15,10 +15,35 @@ use crate::forecast::{Simulation, is_taken};
 /// How far the forecast looks ahead.
 const HORIZON: SignedDuration = SignedDuration::from_hours(24 * 30);
 
-/// Simulates until each of the `open` requests has started, or the effort is spent.
-pub fn simulate(snapshot: &Snapshot, world: World, now: Moment, mut open: BTreeSet<String>, effort: Effort) -> Outlook {
-    let mut ahead = Simulation::new(snapshot, world.clone(), now);
-    let stops = awaited_stops(snapshot, &world, &ahead, now);
+/// The starts of the `open` requests.
+pub fn simulate(snapshot: &Snapshot, world: &World, now: Moment, open: BTreeSet<String>, effort: Effort) -> Outlook {
+    let stuck = snapshot.stuck_hats(now.wall);
+    let follow =
+        |stuck, open| follow(snapshot, world, Simulation::new(snapshot, world.clone(), now, stuck), open, effort);
+    let mut outlook = follow(stuck.clone(), open);
+
+    // A request without a start may wait only for a hat that is stuck.
+    let left = outlook.starts.iter().filter(|(_, start)| **start == Start::Open);
+    let left: BTreeSet<String> = left.map(|(uid, _)| uid.clone()).collect();
+    let Some(first) = stuck.values().min().filter(|_| !left.is_empty()) else { return outlook };
+
+    for (uid, place) in follow(BTreeMap::new(), left).places {
+        let node = stuck.values().find(|node| **node == place.node).unwrap_or(first);
+        outlook.starts.insert(uid, Start::Behind(now.wall, node.clone()));
+    }
+    outlook
+}
+
+/// Advances a new simulation of `world` until each of the `open` requests has started, or the effort is spent.
+fn follow(
+    snapshot: &Snapshot,
+    world: &World,
+    mut ahead: Simulation,
+    mut open: BTreeSet<String>,
+    effort: Effort,
+) -> Outlook {
+    let now = ahead.at;
+    let stops = awaited_stops(snapshot, world, &ahead);
     let until = now.wall.checked_add(HORIZON).unwrap_or(Timestamp::MAX);
     let mut outlook = Outlook::default();
 
@@ -58,7 +83,7 @@ pub fn simulate(snapshot: &Snapshot, world: World, now: Moment, mut open: BTreeS
 
 /// By UID, the node for which a request waits that a new simulation has admitted. There a node stops its hats at once, but one that hangs
 /// never does.
-fn awaited_stops(snapshot: &Snapshot, world: &World, ahead: &Simulation, now: Moment) -> BTreeMap<String, String> {
+fn awaited_stops(snapshot: &Snapshot, world: &World, ahead: &Simulation) -> BTreeMap<String, String> {
     let admitted = || ahead.records.iter().filter_map(|record| admission(&record.spec));
     // The ranks of a job start together.
     let job = |uid: &str| world.binding(uid).and_then(rank::job_of).unwrap_or_else(|| uid.to_owned());
@@ -68,7 +93,7 @@ fn awaited_stops(snapshot: &Snapshot, world: &World, ahead: &Simulation, now: Mo
 
     let awaited = |(uid, _): (&str, &str)| {
         let node = by_job.get(&job(uid))?;
-        why(world, uid, now)?.is_err().then(|| (uid.to_owned(), (*node).to_owned()))
+        why(world, uid, ahead.at)?.is_err().then(|| (uid.to_owned(), (*node).to_owned()))
     };
     admitted().filter_map(awaited).collect()
 }
@@ -122,6 +147,11 @@ mod tests {
 
     const LONG_AGO: &str = "2026-01-01T00:00:00Z";
 
+    /// A day later.
+    fn moment() -> Moment {
+        Moment { wall: "2026-01-02T00:00:00Z".parse().unwrap(), ..snapshot::now() }
+    }
+
     fn condition(kind: &str, status: &str) -> Value {
         json!({"type": kind, "status": status, "reason": "A", "message": "", "lastTransitionTime": LONG_AGO})
     }
@@ -140,7 +170,7 @@ mod tests {
     }
 
     fn reporting(state: &str) -> Value {
-        json!({"worn": [{"binding": "gone", "state": state, "since": LONG_AGO}]})
+        json!({"worn": [{"binding": "gone", "state": state, "since": moment().wall}]})
     }
 
     /// A request for a GPU. Those whose names begin with the same letter are of one wearer.
@@ -171,7 +201,7 @@ mod tests {
 
     #[test]
     fn a_request_does_not_start_now_on_a_machine_that_is_still_stopping_a_hat() {
-        let now = snapshot::now();
+        let now = moment();
         let start = |state: &str, is_folder: bool| {
             let snapshot = cluster(vec![node("gpu-1", reporting(state))], vec![request("b", &Value::Null)]);
             of(&Snapshot { is_folder, ..snapshot }, "b", now, Effort::Quick).unwrap()
@@ -185,7 +215,7 @@ mod tests {
 
     #[test]
     fn each_rank_of_a_job_waits_for_the_one_machine_that_is_still_stopping_a_hat() {
-        let now = snapshot::now();
+        let now = moment();
         let rank = |index: u32| {
             let member = json!({"name": "b", "id": "0", "index": index, "count": 2});
             request(&format!("b-{index}"), &run(&json!({"member": member, "multiNode": true})))
@@ -203,8 +233,33 @@ mod tests {
     }
 
     #[test]
+    fn no_request_is_expected_on_the_device_of_a_hat_that_is_stuck() {
+        let now = moment();
+        let ended = json!({"binding": "gone", "name": "a", "wearer": "a", "phase": "Expired", "devices": ["gpu-0"]});
+        let worn = json!([{"binding": "gone", "state": "Stopping", "since": LONG_AGO}]);
+        let short = |name: &str, node: Option<&str>| {
+            let mut binding = request(name, &Value::Null);
+            binding.spec.term_seconds = Some(600);
+            binding.spec.node_name = node.map(str::to_owned);
+            binding
+        };
+
+        for hats in [json!([ended]), json!([])] {
+            let nodes = vec![node("gpu-1", json!({"hats": hats, "worn": worn})), node("gpu-2", json!({}))];
+            let requests =
+                vec![short("b", None), short("c", None), short("d", Some("gpu-1")), short("e", Some("gpu-1"))];
+
+            let starts = of_all(&cluster(nodes, requests), now, Effort::Quick);
+
+            let behind = Start::Behind(now.wall, "gpu-1".to_owned());
+            let expected = [Start::Now, Start::About(now.wall + SignedDuration::from_mins(10)), behind.clone(), behind];
+            assert_eq!(Vec::from_iter(starts.into_values()), expected, "{hats}");
+        }
+    }
+
+    #[test]
     fn only_a_request_that_lacks_room_starts_after_the_end_of_the_forecast() {
-        let now = snapshot::now();
+        let now = moment();
         let without_pods = json!({"conditions": [condition("Ready", "True"), condition("StartsPods", "False")]});
         let requests = vec![request("b", &Value::Null), request("c", &Value::Null), request("d", &run(&Value::Null))];
 

@@ -1,6 +1,6 @@
 //! The machines, and what is free.
 
-use hatrack_api::cluster_node::{self, DeviceClass, HatAssignment, HealthState};
+use hatrack_api::cluster_node::{self, DeviceClass, HealthState};
 use hatrack_api::{ClusterNode, Hat, HatBinding};
 use hatrack_web::Selection;
 use hatrack_web::model::{Command, Device, DeviceGroup, Machine, Problem, Rack, State, Supply, Text, Tone};
@@ -9,7 +9,7 @@ use kube::ResourceExt;
 use super::{MACHINES, Pages, is_open, state_of, words_of};
 use crate::forecast::start::Start;
 use crate::view::inventory::{self, CLASSES, counts_in};
-use crate::view::{bindings, device, devices, nodes, phones, wearer};
+use crate::view::{bindings, device, devices, health, nodes, phones, wearer};
 
 /// Most hats that are suggested for a class of devices.
 const HATS: usize = 3;
@@ -72,7 +72,8 @@ impl Pages<'_> {
         let reservations = self.waiting().filter_map(|binding| self.reservation(binding, &name));
 
         let mut commands = Vec::new();
-        if !trouble.is_empty() && !self.view.is_folder {
+        // `doctor` does not look at hats, whose reports name their causes.
+        if trouble != health::reported(node).join("; ") && !self.view.is_folder {
             commands.push(self.command("Find the cause", &["doctor", &name]));
         }
         if node.spec.unschedulable == Some(true) {
@@ -147,10 +148,10 @@ fn tile(node: &ClusterNode, found: &cluster_node::Device) -> Device {
 pub fn state_of_device(node: &ClusterNode, found: &cluster_node::Device) -> State {
     let health = &found.health;
     let fault = (health.state != HealthState::Ready).then(|| format!("{}: {}", health.state, health.reason));
-    let holders = || devices::holders(node, &found.name);
-    let is_stopping = holders().next().is_some() && !holders().any(HatAssignment::is_worn);
+    let holders = devices::holders(node, &found.name);
+    let is_stopping = devices::is_being_stopped(node, &found.name);
 
-    let shared: Option<u128> = holders().map(|hat| Some(u128::from(hat.share?.bytes.unsigned_abs()))).sum();
+    let shared: Option<u128> = holders.map(|hat| Some(u128::from(hat.share?.bytes.unsigned_abs()))).sum();
     let room =
         shared.filter(|shared| *shared > 0).zip(found.memory()).map(|(shared, all)| all.saturating_sub(shared) >> 30);
     let room = room.filter(|room| *room > 0).map(|gibibytes| format!("{gibibytes}Gi left for shares"));

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use hatrack_api::batch::Batch;
+use hatrack_api::cluster_node::Device;
 use hatrack_api::{ClusterNode, Hat, HatBinding};
 use hatrack_web::Selection;
 use hatrack_web::model::{Certainty, DeviceRow, Request, Schedule, State, Term, Text, Timeline, Tone};
@@ -73,8 +74,10 @@ impl Pages<'_> {
 
         let unknown = (unknown > 0)
             .then(|| format!("Terms that are left out, because the record of their end is missing: {unknown}."));
+        let notes = past.note(view).into_iter().chain(unknown).chain(self.end_of_forecast(&outlook));
+
         Timeline {
-            notes: self.gaps().into_iter().chain(past.note(view).into_iter().chain(unknown).map(Text::from)).collect(),
+            notes: self.gaps().into_iter().chain(notes.map(Text::from)).collect(),
             now: self.now,
             zone: self.zone.clone(),
             queue: Selection::default()
@@ -82,6 +85,14 @@ impl Pages<'_> {
                 .map(|waiting| self.request(waiting)),
             machines: selection.page_of(found, MACHINES).map(|node| self.schedule(node, spans_on(node), &labels)),
         }
+    }
+
+    /// The chart is empty from there on, but the devices will not be idle.
+    fn end_of_forecast(&self, outlook: &Outlook) -> Option<String> {
+        let beyond: Vec<&Start> = outlook.starts.values().filter(|start| matches!(start, Start::After(_))).collect();
+        let end = start::clock(beyond.first()?.time()?, self.now, &self.zone);
+
+        Some(format!("The forecast ends at {end}. Requests that start later, and have no bar: {}.", beyond.len()))
     }
 
     /// The terms of the records, up to the time that is known, and the number of those whose end is unknown.
@@ -176,9 +187,12 @@ impl Pages<'_> {
     fn schedule(&self, node: &ClusterNode, spans: &[&Span<'_>], labels: &Labels<'_>) -> Schedule {
         let present = inventory::sorted(devices::reported(node).unwrap_or_default());
         let present = present.into_iter().filter(|found| counts_in(found, found.class));
-        let unusable = || State::new(Tone::Bad, "Unusable");
-        let mut rows: Vec<(&str, Option<State>)> =
-            present.map(|found| (found.name.as_str(), (!found.health.is_usable()).then(unusable))).collect();
+        let state = |found: &Device| {
+            let stopping =
+                devices::is_being_stopped(node, &found.name).then(|| State::new(Tone::Waiting, "Being stopped"));
+            (!found.health.is_usable()).then(|| State::new(Tone::Bad, "Unusable")).or(stopping)
+        };
+        let mut rows: Vec<(&str, Option<State>)> = present.map(|found| (found.name.as_str(), state(found))).collect();
 
         for name in spans.iter().flat_map(|span| &span.place.devices) {
             if rows.iter().all(|(known, _)| known != name) {
@@ -303,9 +317,28 @@ const fn certainty(start: &Start) -> Option<Certainty> {
 
 #[cfg(test)]
 mod tests {
+    use jiff::tz::TimeZone;
     use serde_json::{from_value, json};
 
     use super::*;
+    use crate::view::cluster_view::ClusterView;
+
+    #[test]
+    fn a_note_says_where_the_forecast_ends_if_requests_start_later() {
+        let view = ClusterView::default();
+        let pages = Pages { view: &view, me: None, now: Timestamp::UNIX_EPOCH, zone: TimeZone::UTC };
+        let note = |starts: [Start; 2]| {
+            let starts = ["a", "b"].map(str::to_owned).into_iter().zip(starts).collect();
+            pages.end_of_forecast(&Outlook { starts, ..Outlook::default() })
+        };
+        let after = Start::After(Timestamp::from_second(7200).unwrap());
+
+        assert_eq!(note([Start::Now, Start::Open]), None);
+        assert_eq!(
+            note([Start::Open, after]).unwrap(),
+            "The forecast ends at 02:00. Requests that start later, and have no bar: 1."
+        );
+    }
 
     #[test]
     fn the_warmup_of_a_reservation_does_not_prolong_its_term() {

@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use crate::moment::seconds_after;
 
 /// Seconds after which a hat that has not stopped counts as stuck. It is far above the stop timeout, so that a slow node keeps its reservation.
-const STUCK_AFTER: i64 = 300;
+pub const STUCK_AFTER: i64 = 300;
 
 /// What one hat takes of a node, and until when.
 #[derive(Clone, Debug)]
