@@ -68,12 +68,18 @@ async fn write_without_policies(plane: &ControlPlane, node: &ClusterNode, status
     let nodes = Api::<ClusterNode>::all(admin);
     let name = node.name_any();
     let status = Patch::Merge(json!({"status": status}));
+    once_allowed(async || nodes.create(&PostParams::default(), node).await).await;
+    once_allowed(async || nodes.patch_status(&name, &PatchParams::default(), &status).await).await;
+}
+
+/// Repeats a write while a policy denies it. The API server forgets those that were removed one after the other.
+async fn once_allowed<T>(write: impl AsyncFn() -> kube::Result<T>) {
     let written = async {
-        while nodes.create(&PostParams::default(), node).await.is_err() {}
-        while let Err(kube::Error::Api(error)) = nodes.patch_status(&name, &PatchParams::default(), &status).await {
-            assert!(error.message.contains("denied request"), "{}", error.message);
+        while let Err(error) = write().await {
+            assert!(error.to_string().contains("denied request"), "{error}");
         }
     };
+
     hatrack_testbed::soon("the end of the policies", written).await;
 }
 
@@ -267,7 +273,8 @@ async fn request_behind_a_stop(plane: &ControlPlane, is_assigned: bool, since: &
 
     let spec = json!({"hat": "one-gpu", "wearer": {"spiffeID": "spiffe://x/people/ada"}, "termSeconds": 14400});
     let binding = from_value(json!({"metadata": {"name": "next"}, "spec": spec})).unwrap();
-    Api::<HatBinding>::namespaced(admin, "default").create(&PostParams::default(), &binding).await.unwrap();
+    let bindings = Api::<HatBinding>::namespaced(admin, "default");
+    once_allowed(async || bindings.create(&PostParams::default(), &binding).await).await;
 }
 
 #[tokio::test]
@@ -377,9 +384,9 @@ async fn plant_markup(plane: &ControlPlane) {
     let wearer = json!({"spiffeID": "spiffe://x/people/ada"});
     let binding =
         from_value(json!({"metadata": {"name": "asks"}, "spec": {"hat": "observer", "wearer": wearer}})).unwrap();
-    bindings.create(&PostParams::default(), &binding).await.unwrap();
+    once_allowed(async || bindings.create(&PostParams::default(), &binding).await).await;
     let status = Patch::Merge(json!({"status": {"phase": "Pending", "conditions": condition("Admitted", "held")}}));
-    bindings.patch_status("asks", &PatchParams::default(), &status).await.unwrap();
+    once_allowed(async || bindings.patch_status("asks", &PatchParams::default(), &status).await).await;
 
     let outcome = json!({"phase": "Active", "nodeName": "marked", "devices": [marked("phone-past")]});
     let spec = json!({"hat": "tester", "wearer": wearer, "event": "SwapOn", "occurredAt": "2026-01-31T12:00:00Z", "outcome": outcome,
