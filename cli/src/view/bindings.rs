@@ -137,7 +137,7 @@ impl Expected<'_> {
         let predicted = || self.starts.get(binding.metadata.uid.as_ref()?).cloned();
         let start = Start::promised(binding, now).or_else(predicted)?;
 
-        (phase(binding) == Phase::Pending && start != Start::Open).then_some(start)
+        (phase(binding) == Phase::Pending && !matches!(start, Start::Now | Start::Open)).then_some(start)
     }
 }
 
@@ -178,8 +178,7 @@ fn table_of<'a>(
 ) -> Table {
     let bindings: Vec<&HatBinding> = bindings.into_iter().collect();
     let has_runs = bindings.iter().any(|binding| binding.spec.run.is_some());
-    let has_starts =
-        bindings.iter().any(|binding| expected.start(binding, now).is_some_and(|start| start != Start::Now));
+    let has_starts = bindings.iter().any(|binding| expected.start(binding, now).is_some());
 
     // In a queue it matters most whose turn it is.
     let mut columns = vec![

@@ -253,7 +253,7 @@ async fn the_page_is_emptied_when_the_credentials_no_longer_count_although_its_w
     }
 }
 
-/// Makes `gpu-1` report that it cannot stop a hat on its one GPU, for which the request `next` asks.
+/// Makes `gpu-1` report that it cannot stop a hat on its one GPU, for which the requests `next` and `second` ask.
 async fn request_behind_a_stop(plane: &ControlPlane, is_assigned: bool, since: &str) {
     let admin = plane.admin().await.unwrap();
     let now = "2026-01-31T12:00:00Z";
@@ -263,7 +263,7 @@ async fn request_behind_a_stop(plane: &ControlPlane, is_assigned: bool, since: &
     let gpu = json!({"name": "gpu-0", "class": "gpu", "health": {"state": "Ready", "reason": "Said"}});
     let ended = json!({"binding": "gone", "name": "trainer", "wearer": "spiffe://x/people/bo", "phase": "Revoked", "devices": ["gpu-0"]});
     let worn = json!({"binding": "gone", "state": "Stopping", "since": since, "message": "job.service hangs"});
-    let hats = Vec::from_iter(is_assigned.then_some(ended));
+    let hats = if is_assigned { json!([ended]) } else { json!([]) };
     let status = json!({"conditions": [ready], "devices": [gpu], "hats": hats, "worn": [worn]});
     write_without_policies(plane, &node, status).await;
 
@@ -271,10 +271,13 @@ async fn request_behind_a_stop(plane: &ControlPlane, is_assigned: bool, since: &
     let hat = from_value(json!({"metadata": {"name": "one-gpu"}, "spec": {"requirements": requirements}})).unwrap();
     Api::<Hat>::all(admin.clone()).create(&PostParams::default(), &hat).await.unwrap();
 
-    let spec = json!({"hat": "one-gpu", "wearer": {"spiffeID": "spiffe://x/people/ada"}, "termSeconds": 14400});
-    let binding = from_value(json!({"metadata": {"name": "next"}, "spec": spec})).unwrap();
     let bindings = Api::<HatBinding>::namespaced(admin, "default");
-    once_allowed(async || bindings.create(&PostParams::default(), &binding).await).await;
+    for (name, person) in [("next", "ada"), ("second", "bo")] {
+        let wearer = json!({"spiffeID": format!("spiffe://x/people/{person}")});
+        let spec = json!({"hat": "one-gpu", "wearer": wearer, "termSeconds": 14400});
+        let binding = from_value(json!({"metadata": {"name": name}, "spec": spec})).unwrap();
+        once_allowed(async || bindings.create(&PostParams::default(), &binding).await).await;
+    }
 }
 
 #[tokio::test]
@@ -284,8 +287,8 @@ async fn a_request_behind_a_hat_that_does_not_stop_is_told_so_and_led_to_the_cau
     }
     let browser = Browser::start().await;
 
-    // The second stop is stuck, and the first never gets that old.
-    for (is_assigned, since, bars) in [(true, "2999-01-01T00:00:00Z", 1), (false, "2000-01-01T00:00:00Z", 0)] {
+    // A stop that is stuck, and one that never gets that old.
+    for (is_assigned, since, bars) in [(true, "2000-01-01T00:00:00Z", 0), (false, "2999-01-01T00:00:00Z", 2)] {
         let plane = private_plane().await;
         request_behind_a_stop(&plane, is_assigned, since).await;
         let kubeconfig = plane.kubeconfig_for(&plane.admin_identity().unwrap()).unwrap();
@@ -301,14 +304,20 @@ async fn a_request_behind_a_hat_that_does_not_stop_is_told_so_and_led_to_the_cau
         browser.open(&format!("{url}rack")).await;
         assert!(!browser.shows("#machines", "job.service hangs").await.contains("doctor"));
 
-        let why: Value = serde_json::from_str(&run(&kubeconfig, "why next -o json").await.stdout).unwrap();
-        assert_eq!(why["start"]["text"], start, "{why}");
+        // Requests of the same second have no fixed order.
+        let mut answers = Vec::new();
+        for name in ["next", "second"] {
+            let answer = run(&kubeconfig, &format!("why {name} -o json")).await.stdout;
+            answers.push(serde_json::from_str::<Value>(&answer).unwrap());
+        }
+        let why = answers.iter().find(|why| why["start"]["text"] == start).unwrap();
         let changes = [
             "no operator is running. No request starts without it: run `hatrack doctor` to see why",
             "if gpu-1 takes long to stop a hat, `hatrack nodes gpu-1 -o wide` shows what it waits for",
             "waiting helps once gpu-1 has stopped an earlier hat",
         ];
         assert_eq!(why["changes"], json!(changes));
+        assert!(answers.iter().all(|why| why["changes"][1] == changes[1]), "{answers:?}");
 
         let listed = run(&kubeconfig, "bindings").await;
         assert!(listed.stdout.contains("after a stop") && listed.stderr.contains(changes[0]), "{}", listed.stderr);

@@ -124,12 +124,24 @@ impl Advisor<'_> {
             Rule::NewHats => self.raise("maxNewHatsPerDay"),
             Rule::Cooldown | Rule::Warmup | Rule::Term => "only waiting helps".to_owned(),
             Rule::Unschedulable | Rule::Exclusive => match start {
-                Some(Start::Behind(_, node)) => format!(
-                    "if {node} takes long to stop a hat, `hatrack nodes {node} -o wide{option}` shows what it waits for"
-                ),
+                Some(Start::Behind(_, node)) => self.stopping(node),
                 _ => self.placement(),
             },
         }
+    }
+
+    /// The remedy for a node that has yet to stop an earlier hat.
+    fn stopping(&self, node: &str) -> String {
+        let option = cluster_option(self.folder);
+
+        format!("if {node} takes long to stop a hat, `hatrack nodes {node} -o wide{option}` shows what it waits for")
+    }
+
+    /// A node that was not checked further, because it is still stopping a hat. It may have no device that would do.
+    fn stopping_node(&self) -> Option<&str> {
+        let (node, _) = self.nodes.iter().find(|(_, fit)| matches!(fit, Err(Misfit::Stopping)))?;
+
+        never(self.world, self.uid, self.now).is_none().then_some(node.as_str())
     }
 
     /// The binding as the arguments of a command.
@@ -172,6 +184,8 @@ impl Advisor<'_> {
             format!("correct the expression `{expression}` {}; `has()` checks for a field that can be absent", edit())
         } else if let Some(advice) = self.maintenance().or_else(|| self.too_few()) {
             advice
+        } else if let Some(node) = self.stopping_node() {
+            self.stopping(node)
         } else if let Some(node) = &self.binding.spec.node_name {
             format!(
                 "make {node} fit (see `hatrack nodes {node} -o wide{option}`), or run `hatrack release {}{option}` and request the hat for another node",

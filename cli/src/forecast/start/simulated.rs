@@ -23,12 +23,18 @@ pub fn simulate(snapshot: &Snapshot, world: &World, now: Moment, open: BTreeSet<
     let mut outlook = follow(stuck.clone(), open);
 
     // A request without a start may wait only for a hat that is stuck.
-    let left = outlook.starts.iter().filter(|(_, start)| **start == Start::Open);
+    let left = outlook.starts.iter().filter(|(_, start)| matches!(start, Start::Open | Start::After(_)));
     let left: BTreeSet<String> = left.map(|(uid, _)| uid.clone()).collect();
     let Some(first) = stuck.values().min().filter(|_| !left.is_empty()) else { return outlook };
 
-    for (uid, place) in follow(BTreeMap::new(), left).places {
-        let node = stuck.values().find(|node| **node == place.node).unwrap_or(first);
+    let freed = follow(BTreeMap::new(), left);
+    for (uid, place) in freed.places {
+        let node = match freed.starts.get(&uid) {
+            Some(Start::Behind(_, node)) => node,
+            // It would wait for others too.
+            Some(Start::About(_)) if outlook.starts.get(&uid) != Some(&Start::Open) => continue,
+            _ => stuck.values().find(|node| **node == place.node).unwrap_or(first),
+        };
         outlook.starts.insert(uid, Start::Behind(now.wall, node.clone()));
     }
     outlook
@@ -253,8 +259,22 @@ mod tests {
 
             let behind = Start::Behind(now.wall, "gpu-1".to_owned());
             let expected = [Start::Now, Start::About(now.wall + SignedDuration::from_mins(10)), behind.clone(), behind];
-            assert_eq!(Vec::from_iter(starts.into_values()), expected, "{hats}");
+            assert_eq!(starts.into_values().collect::<Vec<_>>(), expected, "{hats}");
         }
+    }
+
+    #[test]
+    fn a_request_is_told_of_the_stuck_hat_also_if_other_terms_outlast_the_forecast() {
+        let now = moment();
+        let ended = json!({"binding": "gone", "name": "a", "wearer": "a", "phase": "Expired", "devices": ["gpu-0"]});
+        let worn = json!([{"binding": "gone", "state": "Stopping", "since": LONG_AGO}]);
+        let nodes = vec![node("gpu-1", json!({"hats": [ended], "worn": worn})), node("gpu-2", json!({}))];
+        let requests = ["b", "c", "d"].map(|name| request(name, &Value::Null));
+
+        let starts = of_all(&cluster(nodes, requests.into()), now, Effort::Quick);
+
+        let expected = [Start::Now, Start::Behind(now.wall, "gpu-1".to_owned()), Start::After(now.wall + HORIZON)];
+        assert_eq!(starts.into_values().collect::<Vec<_>>(), expected);
     }
 
     #[test]
@@ -266,6 +286,6 @@ mod tests {
         let starts = of_all(&cluster(vec![node("gpu-1", without_pods)], requests), now, Effort::Quick);
 
         let expected = [Start::Now, Start::After(now.wall + HORIZON), Start::Open];
-        assert_eq!(Vec::from_iter(starts.into_values()), expected);
+        assert_eq!(starts.into_values().collect::<Vec<_>>(), expected);
     }
 }
