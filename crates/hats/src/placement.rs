@@ -283,6 +283,16 @@ pub fn per_node(world: &World, uid: &str, now: Moment) -> Option<Vec<NodeFit>> {
     Some(demand.nodes(world).map(|(name, node)| (name.to_owned(), check(node))).collect())
 }
 
+/// Whether a node might take a request if it were idle and in order.
+pub fn could_fit(world: &World, uid: &str, node: &str, now: Moment) -> bool {
+    let id = Id::from(uid);
+    let Some(Ok(Some(demand))) = world.bound(&id).map(|binding| Demand::of(world, &id, binding, now)) else {
+        return false;
+    };
+
+    demand.nodes(world).any(|(name, view)| name == node && never::lasting_misfit(world, &demand, view).is_none())
+}
+
 /// Why a request would not start even if every machine were idle and in order. `None` if it would, or if that cannot be told.
 pub fn never(world: &World, uid: &str, now: Moment) -> Option<String> {
     let id = Id::from(uid);

@@ -9,7 +9,7 @@ use hatrack_api::rank::STARTS_TOGETHER;
 use hatrack_api::share::OVERUSED;
 use hatrack_api::{Hat, HatBinding, HatPolicy, batch};
 use hatrack_hats::explain::{Lack, Misfit};
-use hatrack_hats::placement::{NodeFit, needs, never};
+use hatrack_hats::placement::{NodeFit, could_fit, needs, never};
 use hatrack_hats::requirements::{HAS_TUNNEL, TAKES_RUNS};
 use hatrack_hats::throttles::{Held, Rule};
 use hatrack_hats::world::NodeView;
@@ -137,9 +137,10 @@ impl Advisor<'_> {
         format!("if {node} takes long to stop a hat, `hatrack nodes {node} -o wide{option}` shows what it waits for")
     }
 
-    /// A node that was not checked further, because it is still stopping a hat. It may have no device that would do.
+    /// A node that is still stopping a hat, and might fit afterwards.
     fn stopping_node(&self) -> Option<&str> {
-        let (node, _) = self.nodes.iter().find(|(_, fit)| matches!(fit, Err(Misfit::Stopping)))?;
+        let mut stopping = self.nodes.iter().filter(|(_, fit)| matches!(fit, Err(Misfit::Stopping)));
+        let (node, _) = stopping.find(|(node, _)| could_fit(self.world, self.uid, node, self.now))?;
 
         never(self.world, self.uid, self.now).is_none().then_some(node.as_str())
     }
@@ -389,4 +390,49 @@ fn lacks_nvml(device: &Device) -> bool {
     device.class == DeviceClass::Gpu
         && device.attributes.get(attribute::DRIVER) == Some(&Attribute::string("nvidia"))
         && !device.capacity.contains_key(capacity::MEMORY)
+}
+
+#[cfg(test)]
+mod tests {
+    use hatrack_hats::placement::per_node;
+    use serde_json::{Value, from_value, json};
+
+    use super::*;
+    use crate::cluster::snapshot::{self, Snapshot};
+
+    /// The remedy for a request for a GPU, if the machine `a` with these devices is stopping a hat, and the machine `b` with a GPU is down.
+    fn remedy(devices: &[&Value], gpu: &Value) -> String {
+        let now = snapshot::now();
+        let node = |name: &str, ready: &str, devices: &[&Value], worn: Value| {
+            let ready =
+                json!({"type": "Ready", "status": ready, "reason": "A", "message": "", "lastTransitionTime": now.wall});
+            let status = json!({"conditions": [ready], "devices": devices, "worn": worn});
+
+            from_value(json!({"metadata": {"name": name}, "spec": {"class": "worker"}, "status": status})).unwrap()
+        };
+        let stopping = json!([{"binding": "gone", "state": "Stopping", "since": now.wall}]);
+        let hat = json!({"requirements": {"devices": [{"name": "gpu", "class": "gpu"}]}});
+        let metadata = json!({"name": "next", "namespace": "default", "uid": "next"});
+        let spec = json!({"hat": "a", "wearer": {"spiffeID": "spiffe://x/ada"}});
+
+        let snapshot = Snapshot {
+            hats: vec![from_value(json!({"metadata": {"name": "a", "uid": "hat"}, "spec": hat})).unwrap()],
+            bindings: vec![from_value(json!({"metadata": metadata, "spec": spec})).unwrap()],
+            nodes: vec![node("a", "True", devices, stopping), node("b", "False", &[gpu], json!([]))],
+            ..Snapshot::default()
+        };
+        let world = snapshot.world(now);
+        let nodes = per_node(&world, "next", now).unwrap();
+
+        Advisor { world: &world, folder: None, binding: &snapshot.bindings[0], uid: "next", nodes: &nodes, now }
+            .placement()
+    }
+
+    #[test]
+    fn a_machine_that_is_stopping_a_hat_is_named_only_if_it_has_the_device() {
+        let gpu = json!({"name": "gpu-0", "class": "gpu", "health": {"state": "Ready", "reason": "A"}});
+
+        assert!(remedy(&[&gpu], &gpu).starts_with("if a takes long to stop a hat"));
+        assert!(remedy(&[], &gpu).starts_with("add a node that fits"));
+    }
 }

@@ -25,17 +25,22 @@ pub fn simulate(snapshot: &Snapshot, world: &World, now: Moment, open: BTreeSet<
     // A request without a start may wait only for a hat that is stuck.
     let left = outlook.starts.iter().filter(|(_, start)| matches!(start, Start::Open | Start::After(_)));
     let left: BTreeSet<String> = left.map(|(uid, _)| uid.clone()).collect();
-    let Some(first) = stuck.values().min().filter(|_| !left.is_empty()) else { return outlook };
+    let nodes: BTreeSet<&String> = stuck.values().collect();
+    let Some(first) = nodes.first().filter(|_| !left.is_empty()) else { return outlook };
 
     let freed = follow(BTreeMap::new(), left);
     for (uid, place) in freed.places {
-        let node = match freed.starts.get(&uid) {
+        let awaited = match freed.starts.get(&uid) {
             Some(Start::Behind(_, node)) => node,
             // It would wait for others too.
             Some(Start::About(_)) if outlook.starts.get(&uid) != Some(&Start::Open) => continue,
-            _ => stuck.values().find(|node| **node == place.node).unwrap_or(first),
+            _ => &place.node,
         };
-        outlook.starts.insert(uid, Start::Behind(now.wall, node.clone()));
+
+        // If it gets another node, an earlier request has moved from there to one that is stuck.
+        let fitting = || nodes.iter().find(|node| placement::could_fit(world, &uid, node, now));
+        let node = nodes.get(awaited).or_else(fitting).unwrap_or(first);
+        outlook.starts.insert(uid, Start::Behind(now.wall, (*node).clone()));
     }
     outlook
 }
@@ -275,6 +280,26 @@ mod tests {
 
         let expected = [Start::Now, Start::Behind(now.wall, "gpu-1".to_owned()), Start::After(now.wall + HORIZON)];
         assert_eq!(starts.into_values().collect::<Vec<_>>(), expected);
+    }
+
+    #[test]
+    fn the_machine_that_is_named_is_stuck_and_has_the_device() {
+        let now = moment();
+        let stuck = |binding: &str| json!([{"binding": binding, "state": "Stopping", "since": LONG_AGO}]);
+        let behind = |node: &str| Start::Behind(now.wall, node.to_owned());
+
+        for (other, first) in [(json!({}), Start::Now), (reporting("Stopping"), behind("gpu-2"))] {
+            let nodes = vec![
+                node("cpu-1", json!({"devices": [], "worn": stuck("x")})),
+                node("gpu-1", json!({"worn": stuck("y")})),
+                node("gpu-2", other),
+            ];
+            let requests = ["b", "c"].map(|name| request(name, &Value::Null));
+
+            let starts = of_all(&cluster(nodes, requests.into()), now, Effort::Quick);
+
+            assert_eq!(starts.into_values().collect::<Vec<_>>(), [first, behind("gpu-1")]);
+        }
     }
 
     #[test]

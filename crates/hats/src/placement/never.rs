@@ -99,7 +99,7 @@ fn of_all(demand: &Demand<'_>, misfits: Vec<(&NodeView, Misfit)>, may_spread: bo
 }
 
 /// What a node lacks for good. A device that is broken may be mended, and one that cannot be checked may fit.
-fn lasting_misfit(world: &World, demand: &Demand<'_>, node: &NodeView) -> Option<Misfit> {
+pub(super) fn lasting_misfit(world: &World, demand: &Demand<'_>, node: &NodeView) -> Option<Misfit> {
     if node.node.spec.revoked == Some(true) {
         return Some(Misfit::Revoked);
     }
