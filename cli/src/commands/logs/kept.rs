@@ -112,7 +112,16 @@ impl Reader<'_> {
         let relay = async |output: &[u8]| output::relay(tokio::io::stdout(), output).await;
         let failed = || format!("failed to read the log on {}", kept.node);
 
-        match self.cursor.show(&kept, wait, relay).await? {
+        let is_cut = self.cursor.rewind_if_cut(&kept, &self.record).await;
+        if matches!(is_cut, Ok(true)) {
+            self.printer.note("the machine has lost the last lines above, so the log is shown again as it is now");
+        }
+
+        let shown = match is_cut {
+            Ok(_) => self.cursor.show(&kept, wait, relay).await?,
+            Err(error) => Err(error),
+        };
+        match shown {
             Err(error) if !error.is_transient() => Err(error).with_context(failed),
             shown => Ok(shown.with_context(failed)),
         }

@@ -135,12 +135,18 @@ impl Logs {
         waits: bool,
     ) -> anyhow::Result<bool> {
         let kept = stores.holder(record).await?;
+        let failed = || format!("failed to read the log on {}", kept.node);
+
+        if cursor.rewind_if_cut(&kept, record).await.with_context(failed)? {
+            self.change(&record.id, |open| open.tail = Tail::default());
+        }
+
         let add = async |output: &[u8]| {
             self.change(&record.id, |open| open.tail.add(output));
             Ok(())
         };
 
-        cursor.show(&kept, waits, add).await?.with_context(|| format!("failed to read the log on {}", kept.node))
+        cursor.show(&kept, waits, add).await?.with_context(failed)
     }
 
     fn change(&self, run: &Id, change: impl FnOnce(&mut Open)) {

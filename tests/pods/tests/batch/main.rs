@@ -48,6 +48,7 @@ fn main() -> ExitCode {
         shares::two_containers_have_one_card_while_a_third_waits_for_all_of_it,
         jobs::ranks_start_and_end_together,
         jobs::torchrun_reaches_the_weights_of_one_process,
+        web::followers_see_the_whole_attempt_after_a_crash,
         failures::reboot_keeps_the_work_and_a_lost_disk_the_outcome,
     ];
 

@@ -60,3 +60,30 @@ pub async fn page_follows_the_log_of_its_wearer(lab: &mut Lab) {
     browser.shows("#notes", "ada sees this log").await;
     assert_eq!(browser.text("#log, #run code").await, "");
 }
+
+/// The log is cut as by a power cut, and the next attempt writes beyond the place where its followers were.
+pub async fn followers_see_the_whole_attempt_after_a_crash(lab: &mut Lab) {
+    let resumes = "sh -c 'test -e result && exec echo resumed-from-a-checkpoint; touch result; echo up; echo unsaved; exec sleep 4242'";
+    lab.up("cut-off", &format!("plain --no-files --requeue 1 -- {resumes}")).await;
+    let id = lab.admin("hatrack runs cut-off -o json | jq -r '.runs[0].id'");
+
+    let follower = Program::start(&mut lab.shell("ada", "exec hatrack logs -f cut-off >../followed 2>../noted"));
+    lab.until("ada", "cat ../followed", |text| text.contains("unsaved")).await;
+    let (_web, url) = serve(lab, "ada").await;
+    let browser = Browser::start().await;
+    browser.open(&format!("{url}run?id={id}")).await;
+    browser.shows("#log", "up\nunsaved").await;
+
+    lab.on(1, &format!("find /var/lib/hatrack-store/volume -path '*{id}*' -name log -exec truncate --size 3 {{}} +"));
+    lab.cluster.crash_node().await.unwrap();
+    lab.ends("cut-off", "Succeeded", &["attempt 2 of 2"]).await;
+
+    assert!(follower.end().await.success());
+    lab.expect(
+        "ada",
+        "cat ../followed ../noted",
+        0,
+        &["up\nunsaved\nup\nresumed-from-a-checkpoint\n", "is shown again"],
+    );
+    assert_eq!(browser.shows("#log", "checkpoint").await.trim_end(), "up\nresumed-from-a-checkpoint");
+}
