@@ -18,9 +18,8 @@ const HORIZON: SignedDuration = SignedDuration::from_hours(24 * 30);
 /// The starts of the `open` requests.
 pub fn simulate(snapshot: &Snapshot, world: &World, now: Moment, open: BTreeSet<String>, effort: Effort) -> Outlook {
     let stuck = snapshot.stuck_hats(now.wall);
-    let follow =
-        |stuck, open| follow(snapshot, world, Simulation::new(snapshot, world.clone(), now, stuck), open, effort);
-    let mut outlook = follow(stuck.clone(), open);
+    let begin = |stuck| Simulation::new(snapshot, world.clone(), now, stuck);
+    let mut outlook = follow(snapshot, world, begin(stuck.clone()), open, effort);
 
     // A request without a start may wait only for a hat that is stuck.
     let left = outlook.starts.iter().filter(|(_, start)| matches!(start, Start::Open | Start::After(_)));
@@ -28,7 +27,12 @@ pub fn simulate(snapshot: &Snapshot, world: &World, now: Moment, open: BTreeSet<
     let nodes: BTreeSet<&String> = stuck.values().collect();
     let Some(first) = nodes.first().filter(|_| !left.is_empty()) else { return outlook };
 
-    let freed = follow(BTreeMap::new(), left);
+    let ahead = begin(BTreeMap::new());
+    let admitted = ahead.records.iter().filter_map(|record| admission(&record.spec));
+    let taken: BTreeSet<&str> = admitted.map(|(_, node)| node).collect();
+    let wanted = nodes.iter().find(|node| taken.contains(node.as_str())).unwrap_or(first);
+
+    let freed = follow(snapshot, world, ahead, left, effort);
     for (uid, place) in freed.places {
         let awaited = match freed.starts.get(&uid) {
             Some(Start::Behind(_, node)) => node,
@@ -39,7 +43,7 @@ pub fn simulate(snapshot: &Snapshot, world: &World, now: Moment, open: BTreeSet<
 
         // If it gets another node, an earlier request has moved from there to one that is stuck.
         let fitting = || nodes.iter().find(|node| placement::could_fit(world, &uid, node, now));
-        let node = nodes.get(awaited).or_else(fitting).unwrap_or(first);
+        let node = nodes.get(awaited).or_else(fitting).unwrap_or(wanted);
         outlook.starts.insert(uid, Start::Behind(now.wall, (*node).clone()));
     }
     outlook
@@ -287,18 +291,24 @@ mod tests {
         let now = moment();
         let stuck = |binding: &str| json!([{"binding": binding, "state": "Stopping", "since": LONG_AGO}]);
         let behind = |node: &str| Start::Behind(now.wall, node.to_owned());
+        let cases = [
+            (json!({}), None, Start::Now),
+            (reporting("Stopping"), None, behind("gpu-2")),
+            (reporting("Stopping"), Some("gpu-2"), behind("gpu-2")),
+        ];
 
-        for (other, first) in [(json!({}), Start::Now), (reporting("Stopping"), behind("gpu-2"))] {
+        for (other, named, first) in cases {
             let nodes = vec![
                 node("cpu-1", json!({"devices": [], "worn": stuck("x")})),
                 node("gpu-1", json!({"worn": stuck("y")})),
                 node("gpu-2", other),
             ];
-            let requests = ["b", "c"].map(|name| request(name, &Value::Null));
+            let mut requests = ["b", "c"].map(|name| request(name, &Value::Null));
+            requests[1].spec.node_name = named.map(str::to_owned);
 
             let starts = of_all(&cluster(nodes, requests.into()), now, Effort::Quick);
 
-            assert_eq!(starts.into_values().collect::<Vec<_>>(), [first, behind("gpu-1")]);
+            assert_eq!(starts.into_values().collect::<Vec<_>>(), [first, behind("gpu-1")], "{named:?}");
         }
     }
 
