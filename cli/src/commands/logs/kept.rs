@@ -16,7 +16,7 @@ use crate::errors::{self, CommandError};
 use crate::exit::Exit;
 use crate::output::{self, Printer, style};
 use crate::runs::Stores;
-use crate::runs::log::Cursor;
+use crate::runs::log::{Cursor, Integrity};
 use crate::view::{bindings, records};
 
 /// Limits of the time between two looks at a run that is not running. It grows with the wait.
@@ -112,13 +112,14 @@ impl Reader<'_> {
         let relay = async |output: &[u8]| output::relay(tokio::io::stdout(), output).await;
         let failed = || format!("failed to read the log on {}", kept.node);
 
-        let is_cut = self.cursor.rewind_if_cut(&kept, &self.record).await;
-        if matches!(is_cut, Ok(true)) {
-            self.printer.note("the machine has lost the last lines above, so the log is shown again as it is now");
-        }
-
-        let shown = match is_cut {
-            Ok(_) => self.cursor.show(&kept, wait, relay).await?,
+        let shown = match self.cursor.check(&kept, &self.record).await {
+            Ok(Integrity::Whole) => self.cursor.show(&kept, wait, relay).await?,
+            Ok(Integrity::Cut) => {
+                self.printer.note("the machine has lost the last lines above, so the log is shown again as it is now");
+                self.cursor = Cursor::new(None);
+                self.cursor.show(&kept, wait, relay).await?
+            }
+            Ok(Integrity::Unknown) => Ok(false),
             Err(error) => Err(error),
         };
         match shown {

@@ -18,7 +18,7 @@ use crate::cluster::Cluster;
 use crate::errors;
 use crate::live::lock;
 use crate::runs::Stores;
-use crate::runs::log::Cursor;
+use crate::runs::log::{Cursor, Integrity};
 use crate::view::cluster_view::ClusterView;
 use crate::view::web::log::{LINES, Tail};
 
@@ -137,8 +137,13 @@ impl Logs {
         let kept = stores.holder(record).await?;
         let failed = || format!("failed to read the log on {}", kept.node);
 
-        if cursor.rewind_if_cut(&kept, record).await.with_context(failed)? {
-            self.change(&record.id, |open| open.tail = Tail::default());
+        match cursor.check(&kept, record).await.with_context(failed)? {
+            Integrity::Whole => {}
+            Integrity::Cut => {
+                *cursor = Cursor::new(Some(LINES));
+                self.change(&record.id, |open| open.tail = Tail::default());
+            }
+            Integrity::Unknown => return Ok(false),
         }
 
         let add = async |output: &[u8]| {

@@ -65,9 +65,11 @@ pub async fn page_follows_the_log_of_its_wearer(lab: &mut Lab) {
 pub async fn followers_see_the_whole_attempt_after_a_crash(lab: &mut Lab) {
     let resumes = "sh -c 'test -e result && exec echo resumed-from-a-checkpoint; touch result; echo up; echo unsaved; exec sleep 4242'";
     lab.up("cut-off", &format!("plain --no-files --requeue 1 -- {resumes}")).await;
+    lab.says("cut-off", "unsaved").await;
     let id = lab.admin("hatrack runs cut-off -o json | jq -r '.runs[0].id'");
 
-    let follower = Program::start(&mut lab.shell("ada", "exec hatrack logs -f cut-off >../followed 2>../noted"));
+    let follower =
+        Program::start(&mut lab.shell("ada", "exec hatrack logs -f --tail 1 cut-off >../followed 2>../noted"));
     lab.until("ada", "cat ../followed", |text| text.contains("unsaved")).await;
     let (_web, url) = serve(lab, "ada").await;
     let browser = Browser::start().await;
@@ -79,11 +81,6 @@ pub async fn followers_see_the_whole_attempt_after_a_crash(lab: &mut Lab) {
     lab.ends("cut-off", "Succeeded", &["attempt 2 of 2"]).await;
 
     assert!(follower.end().await.success());
-    lab.expect(
-        "ada",
-        "cat ../followed ../noted",
-        0,
-        &["up\nunsaved\nup\nresumed-from-a-checkpoint\n", "is shown again"],
-    );
+    lab.expect("ada", "cat ../followed ../noted", 0, &["unsaved\nup\nresumed-from-a-checkpoint\n", "is shown again"]);
     assert_eq!(browser.shows("#log", "checkpoint").await.trim_end(), "up\nresumed-from-a-checkpoint");
 }
