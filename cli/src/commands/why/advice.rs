@@ -137,10 +137,10 @@ impl Advisor<'_> {
         format!("if {node} takes long to stop a hat, `hatrack nodes {node} -o wide{option}` shows what it waits for")
     }
 
-    /// A node that is still stopping a hat, and might fit afterwards.
-    fn stopping_node(&self) -> Option<&str> {
-        let mut stopping = self.nodes.iter().filter(|(_, fit)| matches!(fit, Err(Misfit::Stopping)));
-        let (node, _) = stopping.find(|(node, _)| could_fit(self.world, self.uid, node, self.now))?;
+    /// A node that might fit once it no longer has this misfit.
+    fn kept_out_by(&self, misfit: &Misfit) -> Option<&str> {
+        let mut kept_out = self.nodes.iter().filter(|(_, fit)| fit.as_ref().err() == Some(misfit));
+        let (node, _) = kept_out.find(|(node, _)| could_fit(self.world, self.uid, node, self.now))?;
 
         never(self.world, self.uid, self.now).is_none().then_some(node.as_str())
     }
@@ -185,8 +185,10 @@ impl Advisor<'_> {
             format!("correct the expression `{expression}` {}; `has()` checks for a field that can be absent", edit())
         } else if let Some(advice) = self.maintenance().or_else(|| self.too_few()) {
             advice
-        } else if let Some(node) = self.stopping_node() {
+        } else if let Some(node) = self.kept_out_by(&Misfit::Stopping) {
             self.stopping(node)
+        } else if let Some(node) = self.kept_out_by(&Misfit::NotReady) {
+            format!("bring {node} and its agent back; `hatrack nodes {node} -o wide{option}` shows its last report")
         } else if let Some(node) = &self.binding.spec.node_name {
             format!(
                 "make {node} fit (see `hatrack nodes {node} -o wide{option}`), or run `hatrack release {}{option}` and request the hat for another node",
@@ -400,8 +402,8 @@ mod tests {
     use super::*;
     use crate::cluster::snapshot::{self, Snapshot};
 
-    /// The remedy for a request for a GPU, if the machine `a` with these devices is stopping a hat, and the machine `b` with a GPU is down.
-    fn remedy(devices: &[&Value], gpu: &Value) -> String {
+    /// The remedy for a request for a GPU, if the machine `a` is stopping a hat and the machine `b` is down. The arguments are their devices.
+    fn remedy(of_a: &[&Value], of_b: &[&Value]) -> String {
         let now = snapshot::now();
         let node = |name: &str, ready: &str, devices: &[&Value], worn: Value| {
             let ready =
@@ -418,7 +420,7 @@ mod tests {
         let snapshot = Snapshot {
             hats: vec![from_value(json!({"metadata": {"name": "a", "uid": "hat"}, "spec": hat})).unwrap()],
             bindings: vec![from_value(json!({"metadata": metadata, "spec": spec})).unwrap()],
-            nodes: vec![node("a", "True", devices, stopping), node("b", "False", &[gpu], json!([]))],
+            nodes: vec![node("a", "True", of_a, stopping), node("b", "False", of_b, json!([]))],
             ..Snapshot::default()
         };
         let world = snapshot.world(now);
@@ -429,10 +431,11 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_that_is_stopping_a_hat_is_named_only_if_it_has_the_device() {
+    fn a_machine_that_is_stopping_a_hat_or_down_is_named_only_if_it_has_the_device() {
         let gpu = json!({"name": "gpu-0", "class": "gpu", "health": {"state": "Ready", "reason": "A"}});
 
-        assert!(remedy(&[&gpu], &gpu).starts_with("if a takes long to stop a hat"));
-        assert!(remedy(&[], &gpu).starts_with("add a node that fits"));
+        assert!(remedy(&[&gpu], &[&gpu]).starts_with("if a takes long to stop a hat"));
+        assert!(remedy(&[], &[&gpu]).starts_with("bring b and its agent back"));
+        assert!(remedy(&[], &[]).starts_with("add a node that fits"));
     }
 }
