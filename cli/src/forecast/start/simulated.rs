@@ -29,8 +29,9 @@ pub fn simulate(snapshot: &Snapshot, world: &World, now: Moment, open: BTreeSet<
 
     let ahead = begin(BTreeMap::new());
     let admitted = ahead.records.iter().filter_map(|record| admission(&record.spec));
-    let taken: BTreeSet<&str> = admitted.map(|(_, node)| node).collect();
-    let wanted = nodes.iter().find(|node| taken.contains(node.as_str())).unwrap_or(first);
+    let hat = |uid: &str| world.binding(uid).map(|binding| binding.spec.hat.as_str());
+    let taken: BTreeMap<_, _> =
+        admitted.filter_map(|(uid, node)| Some((hat(uid)?, *nodes.get(&node.to_owned())?))).collect();
 
     let freed = follow(snapshot, world, ahead, left, effort);
     for (uid, place) in freed.places {
@@ -43,7 +44,8 @@ pub fn simulate(snapshot: &Snapshot, world: &World, now: Moment, open: BTreeSet<
 
         // If it gets another node, an earlier request has moved from there to one that is stuck.
         let fitting = || nodes.iter().find(|node| placement::could_fit(world, &uid, node, now));
-        let node = nodes.get(awaited).or_else(fitting).unwrap_or(wanted);
+        let wanted = || hat(&uid).and_then(|hat| taken.get(hat)).or_else(|| taken.values().next());
+        let node = nodes.get(awaited).or_else(fitting).or_else(wanted).unwrap_or(first);
         outlook.starts.insert(uid, Start::Behind(now.wall, (*node).clone()));
     }
     outlook
@@ -310,6 +312,29 @@ mod tests {
 
             assert_eq!(starts.into_values().collect::<Vec<_>>(), [first, behind("gpu-1")], "{named:?}");
         }
+    }
+
+    #[test]
+    fn a_stuck_machine_that_only_another_hat_would_take_is_not_named() {
+        let now = moment();
+        let stuck = |binding: &str| json!([{"binding": binding, "state": "Stopping", "since": LONG_AGO}]);
+        let nodes = vec![
+            node("cpu-1", json!({"devices": [], "worn": stuck("x")})),
+            node("gpu-1", json!({"worn": stuck("y")})),
+            node("gpu-2", reporting("Stopping")),
+        ];
+
+        let mut requests = ["b", "c", "d"].map(|name| request(name, &Value::Null));
+        requests[1].spec.node_name = Some("gpu-2".to_owned());
+        requests[2].spec.node_name = Some("cpu-1".to_owned());
+        requests[2].spec.hat = "0-plain".to_owned();
+
+        let mut snapshot = cluster(nodes, requests.into());
+        let plain = json!({"metadata": {"name": "0-plain", "uid": "plain"}, "spec": {"requirements": {}}});
+        snapshot.hats.push(from_value(plain).unwrap());
+
+        let behind = ["gpu-2", "gpu-1", "cpu-1"].map(|node| Start::Behind(now.wall, node.to_owned()));
+        assert_eq!(of_all(&snapshot, now, Effort::Quick).into_values().collect::<Vec<_>>(), behind);
     }
 
     #[test]
