@@ -10,55 +10,87 @@ pub const LINES: u32 = 500;
 /// Most bytes of a line that are kept.
 const MAX_LINE: usize = 2000;
 
-#[derive(Debug, Default)]
+/// Moves the cursor up by one line. Nested progress bars return with it.
+const UP: &[u8] = b"\x1b[A";
+
+#[derive(Debug)]
 pub struct Tail {
-    lines: VecDeque<(u64, Text)>,
-    /// The number of the line that has not ended, and its bytes.
-    number: u64,
-    open: Vec<u8>,
-    /// Whether the last byte was a carriage return, so that anything but a line feed overwrites the line.
-    has_returned: bool,
+    /// The last one has not ended.
+    lines: VecDeque<String>,
+    /// How many lines have ended.
+    ended: u64,
+    /// How many line feeds have come. Those of nested progress bars end no new line.
+    feeds: u64,
+    /// The index of the line that the cursor is in.
+    row: usize,
+    /// The bytes since the cursor has last moved. They replace that line if they have text, which a colour code is not.
+    written: Vec<u8>,
+}
+
+impl Default for Tail {
+    fn default() -> Self {
+        Self { lines: [String::new()].into(), ended: 0, feeds: 0, row: 0, written: Vec::new() }
+    }
 }
 
 impl Tail {
     pub fn add(&mut self, output: &[u8]) {
         for &byte in output {
-            let overwrites = std::mem::replace(&mut self.has_returned, byte == b'\r');
-
             match byte {
-                b'\r' => {}
-                b'\n' => self.end_line(),
-                _ if overwrites => self.open = vec![byte],
-                _ if self.open.len() <= MAX_LINE => self.open.push(byte),
+                b'\r' => self.move_to(self.row),
+                b'\n' => {
+                    self.feeds += 1;
+                    self.move_to(self.row + 1);
+                }
+                _ if self.written.len() <= MAX_LINE => self.written.push(byte),
                 _ => {}
+            }
+
+            if self.written.ends_with(UP) {
+                self.move_to(self.row.saturating_sub(1));
             }
         }
     }
 
-    fn end_line(&mut self) {
-        self.lines.push_back((self.number, self.open_line()));
-        self.lines.drain(..self.lines.len().saturating_sub(LINES as usize));
+    fn move_to(&mut self, row: usize) {
+        if let Some(text) = self.written_text() {
+            self.lines[self.row] = text;
+        }
+        self.written.clear();
+        self.row = row;
 
-        self.number += 1;
-        self.open.clear();
+        if row == self.lines.len() {
+            self.lines.push_back(String::new());
+            self.ended += 1;
+        }
+        if self.lines.len() > LINES as usize + 1 {
+            self.lines.pop_front();
+            self.row -= 1;
+        }
     }
 
-    fn open_line(&self) -> Text {
-        let line = String::from_utf8_lossy(&self.open[..self.open.len().min(MAX_LINE)]).replace('\t', "    ");
-        let cut = if self.open.len() > MAX_LINE { "…" } else { "" };
+    fn written_text(&self) -> Option<String> {
+        let line = String::from_utf8_lossy(&self.written[..self.written.len().min(MAX_LINE)]).replace('\t', "    ");
+        let cut = if self.written.len() > MAX_LINE { "…" } else { "" };
 
-        format!("{}{cut}", anstream::adapter::strip_str(&line)).into()
+        Some(format!("{}{cut}", anstream::adapter::strip_str(&line))).filter(|text| !text.is_empty())
     }
 
+    /// The lines with their numbers.
     pub fn lines(&self) -> Vec<(u64, Text)> {
-        let open = (!self.open.is_empty()).then(|| (self.number, self.open_line()));
+        let mut lines = Vec::from(self.lines.clone());
+        if let Some(text) = self.written_text() {
+            lines[self.row] = text;
+        }
 
-        self.lines.iter().cloned().chain(open).collect()
+        let first = self.ended + 1 - lines.len() as u64;
+        lines.pop_if(|open| open.is_empty());
+        (first..).zip(lines.into_iter().map(Into::into)).collect()
     }
 
-    /// Whether the log may have more lines before these.
+    /// Whether the log may have more lines before these. A store counts the line feeds to find the start of a tail.
     pub fn is_full(&self) -> bool {
-        self.number + u64::from(!self.open.is_empty()) >= u64::from(LINES)
+        self.feeds + 1 >= u64::from(LINES)
     }
 }
 
@@ -81,6 +113,22 @@ mod tests {
 
         assert_eq!(shown(output), ["0 rot ü", "1 100%", "2 ", r"3 \u{202e}a"]);
         assert_eq!(shown(b"\xff"), ["0 \u{fffd}"]);
+    }
+
+    #[test]
+    fn a_colour_code_after_a_carriage_return_overwrites_nothing() {
+        let output = b"\x1b[31merror\r\x1b[0m\n\x1b[0m\n10%\r\x1b[1m50%\r\x1b[0m";
+
+        assert_eq!(shown(output), ["0 error", "1 ", "2 50%"]);
+    }
+
+    #[test]
+    fn nested_progress_bars_keep_their_lines() {
+        let inner = (0..1000).flat_map(|step| format!("\n\rbatch {step}\x1b[A").into_bytes());
+        let output = [b"loss 1\n\repoch 0".to_vec(), inner.collect(), b"\repoch 1".to_vec()].concat();
+
+        assert_eq!(shown(&output), ["0 loss 1", "1 epoch 1", "2 batch 999"]);
+        assert_eq!(shown(b"a\x1b[A\x1b[A\nb"), ["0 a", "1 b"]);
     }
 
     #[test]
