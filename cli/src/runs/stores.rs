@@ -76,9 +76,14 @@ impl<'a> Stores<'a> {
 
     /// The store that has the files of a run.
     pub async fn holder(&self, record: &Record) -> anyhow::Result<Kept> {
+        Ok(self.search(record).await??)
+    }
+
+    /// The same. The inner error says that no store shows the files at present.
+    pub async fn search(&self, record: &Record) -> anyhow::Result<Result<Kept, CommandError>> {
         must_be_kept(record)?;
         if let Some(node) = &record.node {
-            return self.on(node, &record.wearer, &record.id).await;
+            return self.on(node, &record.wearer, &record.id).await.map(Ok);
         }
 
         // Its pod was gone before the controller had seen it.
@@ -93,22 +98,21 @@ impl<'a> Stores<'a> {
         }
 
         let newest = found.into_iter().max_by_key(|(attempt, _)| *attempt);
-        match newest.filter(|(attempt, _)| silent.is_empty() || attempt.unwrap_or(0) == record.attempt) {
+        Ok(match newest.filter(|(attempt, _)| silent.is_empty() || attempt.unwrap_or(0) == record.attempt) {
             Some((_, kept)) => Ok(kept),
             None if silent.is_empty() => Err(CommandError::refused(
                 format!("no store has files of {}", record.name),
                 "it may never have started",
-            )
-            .into()),
+            )),
             None => {
                 let message = format!(
                     "the files of {} may be on {}, whose store does not answer",
                     record.name,
                     silent.join(" or ")
                 );
-                Err(CommandError::failed(message).with_hint("try again when the machine is back").into())
+                Err(CommandError::failed(message).with_hint("try again when the machine is back"))
             }
-        }
+        })
     }
 }
 

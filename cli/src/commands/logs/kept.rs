@@ -16,7 +16,7 @@ use crate::errors::{self, CommandError};
 use crate::exit::Exit;
 use crate::output::{self, Printer, style};
 use crate::runs::Stores;
-use crate::runs::log::{Cursor, Integrity};
+use crate::runs::log::{Cursor, Reading};
 use crate::view::{bindings, records};
 
 /// Limits of the time between two looks at a run that is not running. It grows with the wait.
@@ -105,26 +105,34 @@ impl Reader<'_> {
 
     /// Returns whether the command still runs. After the inner error, another attempt is possible.
     async fn read(&mut self, wait: bool) -> anyhow::Result<anyhow::Result<bool>> {
-        let kept = match self.stores.holder(&self.record).await {
+        // Until the run has ended, its next attempt can bring the log to another store.
+        let can_move = !self.record.state.is_ended();
+        let kept = match self.stores.search(&self.record).await {
             Err(error) if error.downcast_ref().is_some_and(kubernetes::Error::is_transient) => return Ok(Err(error)),
-            kept => kept?,
+            Ok(Err(unfound)) if can_move => return Ok(Err(unfound.into())),
+            kept => kept??,
         };
         let relay = async |output: &[u8]| output::relay(tokio::io::stdout(), output).await;
         let failed = || format!("failed to read the log on {}", kept.node);
 
-        let shown = match self.cursor.check(&kept, &self.record).await {
-            Ok(Integrity::Whole) => self.cursor.show(&kept, wait, relay).await?,
-            Ok(Integrity::Cut) => {
+        let shown = match self.cursor.show_unless_cut(&kept, &self.record, wait, relay).await? {
+            Ok(Reading::Continued { is_running }) => Ok(is_running),
+            Ok(Reading::Cut) => {
+                if self.cursor.is_within_a_line() {
+                    relay(b"\n").await?;
+                }
+
                 self.printer.note("the machine has lost the last lines above, so the log is shown again as it is now");
                 self.cursor = Cursor::new(None);
                 self.cursor.show(&kept, wait, relay).await?
             }
-            Ok(Integrity::Unknown) => Ok(false),
             Err(error) => Err(error),
         };
         match shown {
-            Err(error) if !error.is_transient() => Err(error).with_context(failed),
-            shown => Ok(shown.with_context(failed)),
+            Err(error) if error.is_transient() || (can_move && error.is_absent()) => {
+                Ok(Err(error).with_context(failed))
+            }
+            shown => shown.with_context(failed).map(Ok),
         }
     }
 

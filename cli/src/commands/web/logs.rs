@@ -18,7 +18,7 @@ use crate::cluster::Cluster;
 use crate::errors;
 use crate::live::lock;
 use crate::runs::Stores;
-use crate::runs::log::{Cursor, Integrity};
+use crate::runs::log::{Cursor, Reading};
 use crate::view::cluster_view::ClusterView;
 use crate::view::web::log::{LINES, Tail};
 
@@ -39,7 +39,7 @@ pub struct Logs {
 
 struct Open {
     tail: Tail,
-    /// The result of the last request to the store. `None` before the first answer.
+    /// The result of the last request to the store. `None` until the first answer has ended.
     outcome: Option<Result<(), String>>,
     asked_at: Instant,
     is_followed: bool,
@@ -61,11 +61,11 @@ impl Logs {
 
         let lines = open.tail.lines();
         let note = match &open.outcome {
+            None => Some("Reading the log…".to_owned()),
             Some(Err(error)) => Some(error.clone()),
-            _ if open.tail.is_full() => Some(format!("These are the last {LINES} lines.")),
+            _ if open.tail.is_full() => Some(format!("These are the last {} lines.", lines.len().min(LINES as usize))),
             _ if !lines.is_empty() => None,
             Some(Ok(())) => Some("The log is empty.".to_owned()),
-            None => Some("Reading the log…".to_owned()),
         };
         Log { notes: note.into_iter().map(Into::into).collect(), lines }
     }
@@ -137,21 +137,20 @@ impl Logs {
         let kept = stores.holder(record).await?;
         let failed = || format!("failed to read the log on {}", kept.node);
 
-        match cursor.check(&kept, record).await.with_context(failed)? {
-            Integrity::Whole => {}
-            Integrity::Cut => {
-                *cursor = Cursor::new(Some(LINES));
-                self.change(&record.id, |open| open.tail = Tail::default());
-            }
-            Integrity::Unknown => return Ok(false),
-        }
-
         let add = async |output: &[u8]| {
             self.change(&record.id, |open| open.tail.add(output));
             Ok(())
         };
 
-        cursor.show(&kept, waits, add).await?.with_context(failed)
+        match cursor.show_unless_cut(&kept, record, waits, add).await?.with_context(failed)? {
+            Reading::Continued { is_running } => Ok(is_running),
+            Reading::Cut => {
+                *cursor = Cursor::new(Some(LINES));
+                self.change(&record.id, |open| open.tail = Tail::default());
+
+                cursor.show(&kept, false, add).await?.with_context(failed)
+            }
+        }
     }
 
     fn change(&self, run: &Id, change: impl FnOnce(&mut Open)) {
@@ -173,5 +172,18 @@ mod tests {
         assert!(!(0..MAX_LOGS).any(is_refused));
         assert!(is_refused(MAX_LOGS));
         assert!(!is_refused(0));
+    }
+
+    #[test]
+    fn lines_do_not_pass_for_the_end_of_the_log_while_the_first_answer_still_arrives() {
+        let logs = Logs::default();
+        let run = Id::of("a");
+        logs.read(&run);
+
+        logs.change(&run, |open| open.tail.add(b"10%"));
+        assert!(format!("{:?}", logs.read(&run).notes).contains("Reading the log"));
+
+        logs.change(&run, |open| open.outcome = Some(Ok(())));
+        assert!(logs.read(&run).notes.is_empty());
     }
 }

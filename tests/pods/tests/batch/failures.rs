@@ -115,6 +115,37 @@ pub async fn run_goes_on_without_the_store_and_fails_without_its_files(lab: &mut
     }
 }
 
+pub async fn follower_waits_for_a_log_that_moves(lab: &mut Lab) {
+    let first = "touch result; echo up; until [ -e /dev/shm/done ]; do sleep 0.2; done; echo more; exec sleep 4242";
+    lab.up("mover", &format!("plain --no-files --requeue 1 -- sh -c 'test -e result && exec echo moved; {first}'"))
+        .await;
+    lab.expect("ada", "hatrack submit plain --name next --no-files --after mover -- echo at-last", 0, &[]);
+    let id = |name: &str| lab.admin(&format!("hatrack runs {name} -o json | jq -r '.runs[0].id'"));
+
+    // So the controller leaves the record if a pod is gone before it was seen to start.
+    let record = format!("kubectl get configmap -n society-store run-{} -o json", id("next"));
+    lab.admin(&format!("{record} | jq '.data.record |= (fromjson | .isKept = true | tojson)' | kubectl replace -f -"));
+    let early = Program::start(&mut lab.shell("ada", "exec hatrack logs -f next >../early"));
+    early.says("no store has files of next").await;
+
+    // This one sleeps with an answer of the first node on its way, and wakes when that node has deleted the files.
+    let sleeper = Program::start(&mut lab.shell("ada", "exec hatrack logs -f mover >../slept"));
+    lab.until("ada", "cat ../slept", |text| text.contains("up")).await;
+    sleeper.signal(Signal::SIGSTOP);
+    lab.finish("mover");
+    lab.says("mover", "more").await;
+
+    lab.place_on(2);
+    lab.admin(&format!("kubectl delete {}", lab.pod("mover")));
+    lab.ends("mover", "Succeeded", &["node-2"]).await;
+    lab.on(1, &format!("find /var/lib/hatrack-store/volume -name {} -prune -exec rm -r {{}} +", id("mover")));
+    sleeper.signal(Signal::SIGCONT);
+
+    assert!(sleeper.end().await.success());
+    assert!(early.end().await.success());
+    assert_eq!(lab.admin("cat ../slept ../early"), "up\nmore\nmoved\nat-last");
+}
+
 pub async fn reboot_keeps_the_work_and_a_lost_disk_the_outcome(lab: &mut Lab) {
     let resumes = "sh -c 'test -e result && exec cat result; echo so-far >result; echo up; exec sleep 4242'";
     lab.up("plain", &format!("plain --no-files -- {WAITS}")).await;

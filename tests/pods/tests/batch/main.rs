@@ -35,6 +35,7 @@ fn main() -> ExitCode {
         failures::revocation_memory_and_a_deleted_pod_keep_the_work,
         failures::dead_client_submits_nothing,
         failures::run_goes_on_without_the_store_and_fails_without_its_files,
+        failures::follower_waits_for_a_log_that_moves,
         disk::size_share_and_a_full_disk_stop_runs_and_keep_results,
         disk::node_with_a_full_disk_gets_no_run,
         doctor::pods_show_what_the_network_does,
