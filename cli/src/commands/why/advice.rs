@@ -137,12 +137,24 @@ impl Advisor<'_> {
         format!("if {node} takes long to stop a hat, `hatrack nodes {node} -o wide{option}` shows what it waits for")
     }
 
-    /// A node that might fit once it no longer has this misfit.
-    fn kept_out_by(&self, misfit: &Misfit) -> Option<&str> {
-        let mut kept_out = self.nodes.iter().filter(|(_, fit)| fit.as_ref().err() == Some(misfit));
-        let (node, _) = kept_out.find(|(node, _)| could_fit(self.world, self.uid, node, self.now))?;
+    /// The nodes with this misfit that might fit without it.
+    fn kept_out_by(&self, misfit: Misfit) -> impl Iterator<Item = &str> {
+        let can_start = never(self.world, self.uid, self.now).is_none();
+        let kept_out = self.nodes.iter().filter(move |(_, fit)| can_start && fit.as_ref().err() == Some(&misfit));
 
-        never(self.world, self.uid, self.now).is_none().then_some(node.as_str())
+        kept_out.map(|(node, _)| node.as_str()).filter(|node| could_fit(self.world, self.uid, node, self.now))
+    }
+
+    /// A node that is down, and has reported devices that fit. A request that names its node has other remedies too.
+    fn absent_node(&self) -> Option<&str> {
+        let has_reported = |name: &&str| {
+            self.world
+                .node(name)
+                .and_then(|view| view.node.status.as_ref())
+                .is_some_and(|status| status.devices.is_some())
+        };
+
+        self.kept_out_by(Misfit::NotReady).find(has_reported).filter(|_| self.binding.spec.node_name.is_none())
     }
 
     /// The binding as the arguments of a command.
@@ -185,9 +197,9 @@ impl Advisor<'_> {
             format!("correct the expression `{expression}` {}; `has()` checks for a field that can be absent", edit())
         } else if let Some(advice) = self.maintenance().or_else(|| self.too_few()) {
             advice
-        } else if let Some(node) = self.kept_out_by(&Misfit::Stopping) {
+        } else if let Some(node) = self.kept_out_by(Misfit::Stopping).next() {
             self.stopping(node)
-        } else if let Some(node) = self.kept_out_by(&Misfit::NotReady) {
+        } else if let Some(node) = self.absent_node() {
             format!("bring {node} and its agent back; `hatrack nodes {node} -o wide{option}` shows its last report")
         } else if let Some(node) = &self.binding.spec.node_name {
             format!(
