@@ -17,6 +17,8 @@ pub struct Cursor {
     next: Start,
     /// The bytes before `next`.
     last: Vec<u8>,
+    /// Whether the log has lines before the tail that was asked for.
+    has_skipped: bool,
 }
 
 pub enum Reading {
@@ -38,7 +40,13 @@ enum Integrity {
 
 impl Cursor {
     pub fn new(tail: Option<u32>) -> Self {
-        Self { next: tail.map_or(Start::Offset(0), |lines| Start::Tail(lines.into())), last: Vec::new() }
+        let next = tail.map_or(Start::Offset(0), |lines| Start::Tail(lines.into()));
+
+        Self { next, last: Vec::new(), has_skipped: false }
+    }
+
+    pub const fn has_skipped(&self) -> bool {
+        self.has_skipped
     }
 
     pub fn has_advanced(&self) -> bool {
@@ -62,6 +70,7 @@ impl Cursor {
             Err(error) => return Ok(Err(error)),
         };
 
+        self.has_skipped |= matches!(self.next, Start::Tail(_)) && head.offset > 0;
         Ok(self.pass_on(head.offset, Vec::new(), answer, relay).await?.map(|()| head.is_running))
     }
 
@@ -181,7 +190,7 @@ mod tests {
 
     #[test]
     fn a_log_is_cut_if_it_has_other_bytes_or_is_shorter_for_good() {
-        let cursor = Cursor { next: Start::Offset(9000), last: b"abc".to_vec() };
+        let cursor = Cursor { next: Start::Offset(9000), last: b"abc".to_vec(), ..Cursor::new(None) };
 
         assert_eq!(cursor.integrity(b"abc", false), Integrity::Whole);
         assert_eq!(cursor.integrity(b"abcd", true), Integrity::Whole);
@@ -193,7 +202,7 @@ mod tests {
 
     #[test]
     fn a_log_of_which_nothing_was_read_must_still_reach_the_cursor() {
-        let at = |end| Cursor { next: Start::Offset(end), last: Vec::new() };
+        let at = |end| Cursor { next: Start::Offset(end), ..Cursor::new(Some(0)) };
 
         assert_eq!(at(3).integrity(b"abc", false), Integrity::Whole);
         assert_eq!(at(3).integrity(b"ab", false), Integrity::Cut);

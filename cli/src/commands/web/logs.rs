@@ -39,6 +39,8 @@ pub struct Logs {
 
 struct Open {
     tail: Tail,
+    /// Whether the log has lines before those that were read.
+    has_skipped: bool,
     /// The result of the last request to the store. `None` until the first answer has ended.
     outcome: Option<Result<(), String>>,
     asked_at: Instant,
@@ -54,7 +56,13 @@ impl Logs {
             return Log { notes: vec![note.into()], ..Log::default() };
         }
 
-        let new = || Open { tail: Tail::default(), outcome: None, asked_at: Instant::now(), is_followed: false };
+        let new = || Open {
+            tail: Tail::default(),
+            has_skipped: false,
+            outcome: None,
+            asked_at: Instant::now(),
+            is_followed: false,
+        };
         let open = all.entry(run.clone()).or_insert_with(new);
         open.asked_at = Instant::now();
         self.is_wanted.notify_one();
@@ -63,7 +71,9 @@ impl Logs {
         let note = match &open.outcome {
             None => Some("Reading the log…".to_owned()),
             Some(Err(error)) => Some(error.clone()),
-            _ if open.tail.is_full() => Some(format!("These are the last {} lines.", lines.len().min(LINES as usize))),
+            _ if open.has_skipped || open.tail.has_dropped_lines() => {
+                Some(format!("These are the last {} lines.", lines.len().min(LINES as usize)))
+            }
             _ if !lines.is_empty() => None,
             Some(Ok(())) => Some("The log is empty.".to_owned()),
         };
@@ -116,7 +126,11 @@ impl Logs {
             };
 
             let read = self.read_news(&record, stores, &mut cursor, waits).await;
-            self.change(run, |open| open.outcome = Some(read.as_ref().map(drop).map_err(errors::text)));
+            self.change(run, |open| {
+                open.outcome = Some(read.as_ref().map(drop).map_err(errors::text));
+                open.has_skipped = cursor.has_skipped();
+            });
+
             waits = matches!(read, Ok(true));
             match read {
                 Ok(_) if record.state.is_ended() => return std::future::pending().await,

@@ -13,23 +13,24 @@ const MAX_LINE: usize = 2000;
 /// Moves the cursor up by one line. Nested progress bars return with it.
 const UP: &[u8] = b"\x1b[A";
 
+/// Each empties a line from its start.
+const ERASE: [&str; 3] = ["\x1b[K", "\x1b[0K", "\x1b[2K"];
+
 #[derive(Debug)]
 pub struct Tail {
     /// The last one has not ended.
     lines: VecDeque<String>,
     /// How many lines have ended.
     ended: u64,
-    /// How many line feeds have come. Those of nested progress bars end no new line.
-    feeds: u64,
     /// The index of the line that the cursor is in.
     row: usize,
-    /// The bytes since the cursor has last moved. They replace that line if they have text, which a colour code is not.
+    /// The bytes since the cursor has last moved. They replace that line if they have text or erase it. A colour code does neither.
     written: Vec<u8>,
 }
 
 impl Default for Tail {
     fn default() -> Self {
-        Self { lines: [String::new()].into(), ended: 0, feeds: 0, row: 0, written: Vec::new() }
+        Self { lines: [String::new()].into(), ended: 0, row: 0, written: Vec::new() }
     }
 }
 
@@ -38,10 +39,7 @@ impl Tail {
         for &byte in output {
             match byte {
                 b'\r' => self.move_to(self.row),
-                b'\n' => {
-                    self.feeds += 1;
-                    self.move_to(self.row + 1);
-                }
+                b'\n' => self.move_to(self.row + 1),
                 _ if self.written.len() <= MAX_LINE => self.written.push(byte),
                 _ => {}
             }
@@ -72,8 +70,9 @@ impl Tail {
     fn written_text(&self) -> Option<String> {
         let line = String::from_utf8_lossy(&self.written[..self.written.len().min(MAX_LINE)]).replace('\t', "    ");
         let cut = if self.written.len() > MAX_LINE { "…" } else { "" };
+        let erases = ERASE.iter().any(|code| line.starts_with(code));
 
-        Some(format!("{}{cut}", anstream::adapter::strip_str(&line))).filter(|text| !text.is_empty())
+        Some(format!("{}{cut}", anstream::adapter::strip_str(&line))).filter(|text| erases || !text.is_empty())
     }
 
     /// The lines with their numbers.
@@ -88,9 +87,8 @@ impl Tail {
         (first..).zip(lines.into_iter().map(Into::into)).collect()
     }
 
-    /// Whether the log may have more lines before these. A store counts the line feeds to find the start of a tail.
-    pub fn is_full(&self) -> bool {
-        self.feeds + 1 >= u64::from(LINES)
+    pub fn has_dropped_lines(&self) -> bool {
+        self.ended >= self.lines.len() as u64
     }
 }
 
@@ -120,6 +118,22 @@ mod tests {
         let output = b"\x1b[31merror\r\x1b[0m\n\x1b[0m\n10%\r\x1b[1m50%\r\x1b[0m";
 
         assert_eq!(shown(output), ["0 error", "1 ", "2 50%"]);
+    }
+
+    #[test]
+    fn a_line_that_is_erased_is_empty() {
+        assert_eq!(shown(b"50%\r\x1b[K\n50%\r\x1b[2K\nkept\r\x1b[m\x1b[1m"), ["0 ", "1 ", "2 kept"]);
+    }
+
+    #[test]
+    fn only_lines_beyond_the_limit_are_dropped() {
+        let mut tail = Tail::default();
+
+        tail.add(("\n\rbar\x1b[A".repeat(1000) + &"a\n".repeat(500)).as_bytes());
+        assert!(!tail.has_dropped_lines());
+
+        tail.add(b"a\n");
+        assert!(tail.has_dropped_lines());
     }
 
     #[test]

@@ -116,9 +116,8 @@ pub async fn run_goes_on_without_the_store_and_fails_without_its_files(lab: &mut
 }
 
 pub async fn follower_waits_for_a_log_that_moves(lab: &mut Lab) {
-    let first = "touch result; echo up; until [ -e /dev/shm/done ]; do sleep 0.2; done; echo more; exec sleep 4242";
-    lab.up("mover", &format!("plain --no-files --requeue 1 -- sh -c 'test -e result && exec echo moved; {first}'"))
-        .await;
+    let resumes = "sh -c 'test -e result && exec echo moved; touch result; echo up; exec sleep 4242'";
+    lab.up("mover", &format!("plain --no-files --requeue 1 -- {resumes}")).await;
     lab.expect("ada", "hatrack submit plain --name next --no-files --after mover -- echo at-last", 0, &[]);
     let id = |name: &str| lab.admin(&format!("hatrack runs {name} -o json | jq -r '.runs[0].id'"));
 
@@ -128,22 +127,21 @@ pub async fn follower_waits_for_a_log_that_moves(lab: &mut Lab) {
     let early = Program::start(&mut lab.shell("ada", "exec hatrack logs -f next >../early"));
     early.says("no store has files of next").await;
 
-    // This one sleeps with an answer of the first node on its way, and wakes when that node has deleted the files.
-    let sleeper = Program::start(&mut lab.shell("ada", "exec hatrack logs -f mover >../slept"));
-    lab.until("ada", "cat ../slept", |text| text.contains("up")).await;
-    sleeper.signal(Signal::SIGSTOP);
-    lab.finish("mover");
-    lab.says("mover", "more").await;
+    // A follower that has slept through a move asks a store that has deleted the files.
+    let late = Program::start(&mut lab.shell("ada", "exec hatrack logs -f mover >../late"));
+    lab.until("ada", "cat ../late", |text| text.contains("up")).await;
+    let out = lab.on(1, &format!("find /var/lib/hatrack-store -path '*/{}/out'", id("mover")));
+    lab.on(1, &format!("mv {out} {out}.away"));
+    late.says("node-1 does not have the files of the run").await;
+    lab.on(1, &format!("mv {out}.away {out}"));
 
     lab.place_on(2);
     lab.admin(&format!("kubectl delete {}", lab.pod("mover")));
     lab.ends("mover", "Succeeded", &["node-2"]).await;
-    lab.on(1, &format!("find /var/lib/hatrack-store/volume -name {} -prune -exec rm -r {{}} +", id("mover")));
-    sleeper.signal(Signal::SIGCONT);
 
-    assert!(sleeper.end().await.success());
+    assert!(late.end().await.success());
     assert!(early.end().await.success());
-    assert_eq!(lab.admin("cat ../slept ../early"), "up\nmore\nmoved\nat-last");
+    assert_eq!(lab.admin("cat ../late ../early"), "up\nmoved\nat-last");
 }
 
 pub async fn reboot_keeps_the_work_and_a_lost_disk_the_outcome(lab: &mut Lab) {

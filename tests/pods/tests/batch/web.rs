@@ -30,7 +30,8 @@ pub async fn page_follows_the_log_of_its_wearer(lab: &mut Lab) {
     browser.tab_to("#runs a").await;
     browser.press(&ENTER.to_string()).await;
     let log = browser.shows("#log", &format!("900\n{MARKUP}\nup")).await;
-    assert!(log.starts_with("403\n") && browser.text("#notes").await.contains("last 500 lines"), "{log}");
+    assert!(log.starts_with("403\n"), "{log}");
+    browser.shows("#notes", "last 500 lines").await;
 
     lab.finish("watched");
     browser.shows("#log", "up\nlast").await;
