@@ -47,6 +47,14 @@ struct Open {
     is_followed: bool,
 }
 
+impl Open {
+    /// Forgets what was read, so that the log is read again.
+    fn start_over(&mut self) {
+        self.tail = Tail::default();
+        self.outcome = None;
+    }
+}
+
 impl Logs {
     /// What is known of a log. The first call starts to read it.
     pub fn read(&self, run: &Id) -> Log {
@@ -160,7 +168,7 @@ impl Logs {
             Reading::Continued { is_running } => Ok(is_running),
             Reading::Cut => {
                 *cursor = Cursor::new(Some(LINES));
-                self.change(&record.id, |open| open.tail = Tail::default());
+                self.change(&record.id, Open::start_over);
 
                 cursor.show(&kept, false, add).await?.with_context(failed)
             }
@@ -199,5 +207,9 @@ mod tests {
 
         logs.change(&run, |open| open.outcome = Some(Ok(())));
         assert!(logs.read(&run).notes.is_empty());
+
+        logs.change(&run, Open::start_over);
+        let log = logs.read(&run);
+        assert!(log.lines.is_empty() && format!("{:?}", log.notes).contains("Reading the log"));
     }
 }

@@ -414,8 +414,9 @@ mod tests {
     use super::*;
     use crate::cluster::snapshot::{self, Snapshot};
 
-    /// The remedy for a request for a GPU, if the machine `a` is stopping a hat and the machine `b` is down. The arguments are their devices.
-    fn remedy(of_a: &[&Value], of_b: &[&Value]) -> String {
+    /// The remedy for a request for a GPU, if the machine `a` is stopping a hat and the machine `b` is down. The first arguments are their
+    /// devices, and the last is the machine that the request names.
+    fn remedy(of_a: &[&Value], of_b: &[&Value], named: Option<&str>) -> String {
         let now = snapshot::now();
         let node = |name: &str, ready: &str, devices: &[&Value], worn: Value| {
             let ready =
@@ -427,7 +428,7 @@ mod tests {
         let stopping = json!([{"binding": "gone", "state": "Stopping", "since": now.wall}]);
         let hat = json!({"requirements": {"devices": [{"name": "gpu", "class": "gpu"}]}});
         let metadata = json!({"name": "next", "namespace": "default", "uid": "next"});
-        let spec = json!({"hat": "a", "wearer": {"spiffeID": "spiffe://x/ada"}});
+        let spec = json!({"hat": "a", "nodeName": named, "wearer": {"spiffeID": "spiffe://x/ada"}});
 
         let snapshot = Snapshot {
             hats: vec![from_value(json!({"metadata": {"name": "a", "uid": "hat"}, "spec": hat})).unwrap()],
@@ -446,8 +447,16 @@ mod tests {
     fn a_machine_that_is_stopping_a_hat_or_down_is_named_only_if_it_has_the_device() {
         let gpu = json!({"name": "gpu-0", "class": "gpu", "health": {"state": "Ready", "reason": "A"}});
 
-        assert!(remedy(&[&gpu], &[&gpu]).starts_with("if a takes long to stop a hat"));
-        assert!(remedy(&[], &[&gpu]).starts_with("bring b and its agent back"));
-        assert!(remedy(&[], &[]).starts_with("add a node that fits"));
+        assert!(remedy(&[&gpu], &[&gpu], None).starts_with("if a takes long to stop a hat"));
+        assert!(remedy(&[], &[&gpu], None).starts_with("bring b and its agent back"));
+        assert!(remedy(&[], &[], None).starts_with("add a node that fits"));
+    }
+
+    #[test]
+    fn a_request_that_names_a_machine_that_is_down_can_also_go_elsewhere() {
+        let gpu = json!({"name": "gpu-0", "class": "gpu", "health": {"state": "Ready", "reason": "A"}});
+        let remedy = remedy(&[], &[&gpu], Some("b"));
+
+        assert!(remedy.starts_with("make b fit") && remedy.ends_with("request the hat for another node"), "{remedy}");
     }
 }

@@ -10,9 +10,6 @@ pub const LINES: u32 = 500;
 /// Most bytes of a line that are kept.
 const MAX_LINE: usize = 2000;
 
-/// Moves the cursor up by one line. Nested progress bars return with it.
-const UP: &[u8] = b"\x1b[A";
-
 /// Each empties a line from its start.
 const ERASE: [&str; 3] = ["\x1b[K", "\x1b[0K", "\x1b[2K"];
 
@@ -44,8 +41,8 @@ impl Tail {
                 _ => {}
             }
 
-            if self.written.ends_with(UP) {
-                self.move_to(self.row.saturating_sub(1));
+            if let Some(lines) = vertical_move(&self.written) {
+                self.move_to(self.row.saturating_add_signed(lines.into()).min(self.lines.len() - 1));
             }
         }
     }
@@ -90,6 +87,22 @@ impl Tail {
     pub fn has_dropped_lines(&self) -> bool {
         self.ended >= self.lines.len() as u64
     }
+}
+
+/// By how many lines the code at the end of `written` moves the cursor: `ESC [ A` is one up, and `ESC [ 2 B` is two down. Progress bars of
+/// several lines are redrawn with them.
+fn vertical_move(written: &[u8]) -> Option<i16> {
+    let (direction, code) = match written {
+        [code @ .., b'A'] => (-1, code),
+        [code @ .., b'B'] => (1, code),
+        _ => return None,
+    };
+
+    let digits = code.iter().rev().take(3).take_while(|byte| byte.is_ascii_digit()).count();
+    let (start, number) = code.split_at(code.len() - digits);
+    let lines = number.iter().fold(0, |lines, digit| lines * 10 + i16::from(digit - b'0'));
+
+    start.ends_with(b"\x1b[").then_some(direction * lines.max(1))
 }
 
 #[cfg(test)]
@@ -143,6 +156,21 @@ mod tests {
 
         assert_eq!(shown(&output), ["0 loss 1", "1 epoch 1", "2 batch 999"]);
         assert_eq!(shown(b"a\x1b[A\x1b[A\nb"), ["0 a", "1 b"]);
+    }
+
+    #[test]
+    fn the_cursor_moves_up_by_several_lines_only_for_the_whole_code() {
+        assert_eq!(shown(b"top\na 1\nb 1\n\x1b[2Aa 2\nb 2\n\x1b[1A\x1b[2Kb 3"), ["0 top", "1 a 2", "2 b 3"]);
+        assert_eq!(shown(b"a\nb\n\x1b[999Ac"), ["0 c", "1 b"]);
+        assert_eq!(shown(b"a\n[2A 12A\nb"), ["0 a", "1 [2A 12A", "2 b"]);
+    }
+
+    #[test]
+    fn bars_that_are_erased_downwards_leave_the_lines_above_them() {
+        let redraw = "\x1b[1A\r\x1b[2K\x1b[1B\r\x1b[2K\x1b[1Aa 2\nb 2";
+
+        assert_eq!(shown(format!("kept\na 1\nb 1{}", redraw.repeat(3)).as_bytes()), ["0 kept", "1 a 2", "2 b 2"]);
+        assert_eq!(shown(b"a\nb\x1b[A\x1b[999B\rc"), ["0 a", "1 c"]);
     }
 
     #[test]

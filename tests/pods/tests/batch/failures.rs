@@ -121,7 +121,7 @@ pub async fn follower_waits_for_a_log_that_moves(lab: &mut Lab) {
     lab.expect("ada", "hatrack submit plain --name next --no-files --after mover -- echo at-last", 0, &[]);
     let id = |name: &str| lab.admin(&format!("hatrack runs {name} -o json | jq -r '.runs[0].id'"));
 
-    // So the controller leaves the record if a pod is gone before it was seen to start.
+    // The record is in this state if the pod of a run was deleted before the controller saw it start.
     let record = format!("kubectl get configmap -n society-store run-{} -o json", id("next"));
     lab.admin(&format!("{record} | jq '.data.record |= (fromjson | .isKept = true | tojson)' | kubectl replace -f -"));
     let early = Program::start(&mut lab.shell("ada", "exec hatrack logs -f next >../early"));

@@ -64,7 +64,7 @@ pub async fn page_follows_the_log_of_its_wearer(lab: &mut Lab) {
 
 /// The log is cut as by a power cut, and the next attempt writes beyond the place where its followers were.
 pub async fn followers_see_the_whole_attempt_after_a_crash(lab: &mut Lab) {
-    let resumes = "sh -c 'test -e result && exec echo resumed-from-a-checkpoint; touch result; echo up; echo unsaved; exec sleep 4242'";
+    let resumes = "sh -c 'test -e result && exec echo resumed-from-a-checkpoint; touch result; echo up; printf unsaved; exec sleep 4242'";
     lab.up("cut-off", &format!("plain --no-files --requeue 1 -- {resumes}")).await;
     lab.says("cut-off", "unsaved").await;
     let id = lab.admin("hatrack runs cut-off -o json | jq -r '.runs[0].id'");
