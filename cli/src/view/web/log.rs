@@ -7,55 +7,63 @@ use hatrack_web::model::Text;
 /// Most lines that are kept.
 pub const LINES: u32 = 500;
 
-/// Most bytes of a line that are kept.
+/// Most characters of a line that are shown.
 const MAX_LINE: usize = 2000;
 
-/// Each empties a line from its start.
-const ERASE: [&str; 3] = ["\x1b[K", "\x1b[0K", "\x1b[2K"];
+/// More bytes than the characters of a line can have.
+const MAX_PENDING: usize = 5 * MAX_LINE;
+
+const BACKSPACE: u8 = 0x08;
+const ESCAPE: u8 = 0x1b;
 
 #[derive(Debug)]
 pub struct Tail {
-    /// The last one has not ended.
-    lines: VecDeque<String>,
+    /// The last one has not ended. A line that is too long has one character more than is shown.
+    lines: VecDeque<Vec<char>>,
     /// How many lines have ended.
     ended: u64,
     /// The index of the line that the cursor is in.
     row: usize,
-    /// The bytes since the cursor has last moved. They replace that line if they have text or erase it. A colour code does neither.
-    written: Vec<u8>,
+    column: usize,
+    /// The bytes that are yet to be written at the cursor. They can begin with an escape sequence, and end within a character.
+    pending: Vec<u8>,
 }
 
 impl Default for Tail {
     fn default() -> Self {
-        Self { lines: [String::new()].into(), ended: 0, row: 0, written: Vec::new() }
+        Self { lines: [Vec::new()].into(), ended: 0, row: 0, column: 0, pending: Vec::new() }
     }
 }
 
 impl Tail {
     pub fn add(&mut self, output: &[u8]) {
         for &byte in output {
+            if matches!(byte, b'\r' | b'\n' | BACKSPACE | ESCAPE) {
+                self.column = overwrite(&mut self.lines[self.row], self.column, &self.pending);
+                self.pending.clear();
+            }
+
             match byte {
-                b'\r' => self.move_to(self.row),
-                b'\n' => self.move_to(self.row + 1),
-                _ if self.written.len() <= MAX_LINE => self.written.push(byte),
+                b'\r' => self.column = 0,
+                b'\n' => self.next_line(),
+                BACKSPACE => self.column = self.column.saturating_sub(1),
+                _ if self.pending.len() < MAX_PENDING => self.pending.push(byte),
                 _ => {}
             }
 
-            if let Some(lines) = vertical_move(&self.written) {
-                self.move_to(self.row.saturating_add_signed(lines.into()).min(self.lines.len() - 1));
+            if let Some((command, number)) = control_sequence(&self.pending) {
+                self.obey(command, number);
+                self.pending.clear();
             }
         }
     }
 
-    fn move_to(&mut self, row: usize) {
-        if let Some(text) = self.written_text() {
-            self.lines[self.row] = text;
-        }
-        self.written.clear();
-        self.row = row;
+    fn next_line(&mut self) {
+        self.row += 1;
+        self.column = 0;
 
-        if row == self.lines.len() {
-            self.lines.push_back(String::new());
+        if self.row == self.lines.len() {
+            self.lines.push_back(Vec::new());
             self.ended += 1;
         }
         if self.lines.len() > LINES as usize + 1 {
@@ -64,24 +72,39 @@ impl Tail {
         }
     }
 
-    fn written_text(&self) -> Option<String> {
-        let line = String::from_utf8_lossy(&self.written[..self.written.len().min(MAX_LINE)]).replace('\t', "    ");
-        let cut = if self.written.len() > MAX_LINE { "…" } else { "" };
-        let erases = ERASE.iter().any(|code| line.starts_with(code));
+    /// Knows the commands with which progress bars are redrawn: those of ECMA-48 that move the cursor by lines or columns, or erase.
+    fn obey(&mut self, command: u8, number: usize) {
+        let steps = number.max(1);
 
-        Some(format!("{}{cut}", anstream::adapter::strip_str(&line))).filter(|text| erases || !text.is_empty())
+        match (command, number) {
+            (b'A', _) => self.row = self.row.saturating_sub(steps),
+            (b'B', _) => self.row = (self.row + steps).min(self.lines.len() - 1),
+            (b'C', _) => self.column = self.column.saturating_add(steps),
+            (b'D', _) => self.column = self.column.saturating_sub(steps),
+            (b'E' | b'F', _) => {
+                self.obey(if command == b'E' { b'B' } else { b'A' }, steps);
+                self.column = 0;
+            }
+            (b'G', _) => self.column = steps - 1,
+            (b'J', 0) => {
+                self.lines[self.row].truncate(self.column);
+                self.lines.range_mut(self.row + 1..).for_each(Vec::clear);
+            }
+            (b'K', 0) => self.lines[self.row].truncate(self.column),
+            (b'K', 1) => self.lines[self.row].iter_mut().take(self.column.saturating_add(1)).for_each(|it| *it = ' '),
+            (b'K', 2) => self.lines[self.row].clear(),
+            _ => {}
+        }
     }
 
     /// The lines with their numbers.
     pub fn lines(&self) -> Vec<(u64, Text)> {
         let mut lines = Vec::from(self.lines.clone());
-        if let Some(text) = self.written_text() {
-            lines[self.row] = text;
-        }
+        overwrite(&mut lines[self.row], self.column, &self.pending);
 
         let first = self.ended + 1 - lines.len() as u64;
         lines.pop_if(|open| open.is_empty());
-        (first..).zip(lines.into_iter().map(Into::into)).collect()
+        (first..).zip(lines.iter().map(|line| text(line))).collect()
     }
 
     pub fn has_dropped_lines(&self) -> bool {
@@ -89,20 +112,31 @@ impl Tail {
     }
 }
 
-/// By how many lines the code at the end of `written` moves the cursor: `ESC [ A` is one up, and `ESC [ 2 B` is two down. Progress bars of
-/// several lines are redrawn with them.
-fn vertical_move(written: &[u8]) -> Option<i16> {
-    let (direction, code) = match written {
-        [code @ .., b'A'] => (-1, code),
-        [code @ .., b'B'] => (1, code),
-        _ => return None,
-    };
+/// Writes the text of `output` into a line from `column` on, and returns the column after it.
+fn overwrite(line: &mut Vec<char>, mut column: usize, output: &[u8]) -> usize {
+    let output = String::from_utf8_lossy(output).replace('\t', "    ");
 
-    let digits = code.iter().rev().take(3).take_while(|byte| byte.is_ascii_digit()).count();
-    let (start, number) = code.split_at(code.len() - digits);
-    let lines = number.iter().fold(0, |lines, digit| lines * 10 + i16::from(digit - b'0'));
+    for character in anstream::adapter::strip_str(&output).flat_map(str::chars) {
+        let place = column.min(MAX_LINE);
+        line.resize(line.len().max(place + 1), ' ');
+        line[place] = character;
+        column = column.saturating_add(1);
+    }
+    column
+}
 
-    start.ends_with(b"\x1b[").then_some(direction * lines.max(1))
+fn text(line: &[char]) -> Text {
+    let cut = (line.len() > MAX_LINE).then_some(&'…');
+
+    line.iter().take(MAX_LINE).chain(cut).collect::<String>().trim_end_matches(' ').to_owned().into()
+}
+
+/// The letter and the number of a whole sequence such as `ESC [ 2 A`. A missing number is 0.
+fn control_sequence(bytes: &[u8]) -> Option<(u8, usize)> {
+    let [ESCAPE, b'[', digits @ .., command @ b'A'..=b'Z'] = bytes else { return None };
+    let is_number = digits.len() <= 4 && digits.iter().all(u8::is_ascii_digit);
+
+    is_number.then(|| (*command, digits.iter().fold(0, |number, digit| number * 10 + usize::from(digit - b'0'))))
 }
 
 #[cfg(test)]
@@ -174,10 +208,36 @@ mod tests {
     }
 
     #[test]
+    fn text_stays_until_it_is_overwritten() {
+        let output = b"\router 1\n\rinner 1\x1b[A loss is nan\n\rinner 2\x1b[A\router 2";
+
+        assert_eq!(shown(output), ["0 outer 2 loss is nan", "1 inner 2"]);
+        assert_eq!(shown(b"100 of 100\rdone\x1b[K"), ["0 done"]);
+    }
+
+    #[test]
+    fn shorter_text_leaves_nothing_of_what_was_erased() {
+        assert_eq!(shown(b"downloading 100%\x1b[1K\rdone"), ["0 done"]);
+        assert_eq!(shown(b"kept\nstep 1000\nloss 9\x1b[F\x1b[Jstep 5\n"), ["0 kept", "1 step 5"]);
+        assert_eq!(shown(b"a\nb 1\x1b[A\x1b[Ec"), ["0 a", "1 c 1"]);
+    }
+
+    #[test]
+    fn the_cursor_moves_within_a_line() {
+        assert_eq!(shown(b"\x08step 10\x08\x0811\x08\x0812"), ["0 step 12"]);
+        assert_eq!(shown(b"step 10\x1b[2D11\x1b[GS\x1b[7Cok"), ["0 Step 11 ok"]);
+    }
+
+    #[test]
+    fn a_link_shows_its_text_and_an_unfinished_sequence_ends_with_its_line() {
+        assert_eq!(shown(b"\x1b]8;;file:a\x1b\\text\x1b]8;;\x1b\\\n\x1b]0;title\nnext"), ["0 text", "1 ", "2 next"]);
+    }
+
+    #[test]
     fn lines_are_limited_in_number_and_length() {
-        let lines = shown(("a\n".repeat(600) + &"b".repeat(9000)).as_bytes());
+        let lines = shown(("a\n".repeat(600) + &"é".repeat(9000)).as_bytes());
 
         assert_eq!((lines.len(), lines[0].as_str()), (501, "100 a"));
-        assert_eq!(lines[500], format!("600 {}…", "b".repeat(MAX_LINE)));
+        assert_eq!(lines[500], format!("600 {}…", "é".repeat(MAX_LINE)));
     }
 }
