@@ -38,6 +38,8 @@ pub async fn page_follows_the_log_of_its_wearer(lab: &mut Lab) {
     browser.shows("#run .state", "Failed with 3").await;
     let below = "(log => log.scrollHeight - log.scrollTop - log.clientHeight < 2)(document.querySelector('#log'))";
     assert_eq!(browser.evaluate(below).await, true);
+    let is_in_sight = "document.querySelector('#log').getBoundingClientRect().bottom <= innerHeight";
+    assert_eq!(browser.evaluate(is_in_sight).await, true);
     assert_eq!(browser.errors().await, [""; 0]);
 
     let commands = browser.text("#run code").await;
