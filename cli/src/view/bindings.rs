@@ -5,6 +5,7 @@ use std::cmp::{Ordering, Reverse};
 use anstyle::Style;
 use hatrack_api::HatBinding;
 use hatrack_api::access::AUTHORIZED;
+use hatrack_api::batch::{self, Batch};
 use hatrack_api::hat_binding::{Cosignature, HatBindingStatus, Phase, VerdictAction, condition};
 use hatrack_hats::supervision::current_verdict;
 use hatrack_service::untrusted::quote;
@@ -52,6 +53,11 @@ pub fn why(binding: &HatBinding, now: Timestamp) -> String {
     let problem = health::of_binding(binding).map(|problem| health::words(&problem)).unwrap_or_default();
     let parts = [&problem, &phase_reason(binding, now), lack_of_authority(binding).unwrap_or_default()];
     parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("; ")
+}
+
+/// Whether a request is for a further attempt of a run, and is needed only if that is queued again.
+pub fn is_spare(binding: &HatBinding) -> bool {
+    batch::waits_for_runs(binding) && Batch::of(binding).is_some_and(|batch| batch.attempt > 0)
 }
 
 /// Why a binding is in its phase. Empty if there is nothing to explain.

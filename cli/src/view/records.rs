@@ -108,6 +108,11 @@ const fn style_of(state: State) -> Style {
     }
 }
 
+/// `attempt 2 of 3`, for a run that was queued again.
+pub fn attempt(record: &Record) -> Option<String> {
+    (record.attempt > 0).then(|| format!("attempt {} of {}", record.attempt + 1, record.requeue + 1))
+}
+
 /// How long a run has run, in all its attempts.
 pub fn time(record: &Record, now: Timestamp) -> Option<String> {
     let present = record.started_at?.duration_until(now).as_secs().max(0);
@@ -291,14 +296,12 @@ impl Listing<'_> {
                 waits,
             ]
         } else {
-            let attempt =
-                (first.attempt > 0).then(|| format!("attempt {} of {}", first.attempt + 1, first.requeue + 1));
             let cause = if first.state == State::Succeeded {
                 row.iter().find_map(|rank| doubt(rank))
             } else {
                 first.cause.as_deref()
             };
-            [attempt, cause.map(str::to_owned), waits]
+            [attempt(first), cause.map(str::to_owned), waits]
         };
         parts.into_iter().flatten().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("; ")
     }

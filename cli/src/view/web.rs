@@ -7,7 +7,6 @@ mod runs;
 mod timeline;
 mod usage;
 
-use hatrack_api::batch::{self, Batch};
 use hatrack_api::hat_binding::Phase;
 use hatrack_api::{ClusterNode, HatBinding};
 use hatrack_web::model::{Command, Freshness, State, Status, Text, Tone};
@@ -84,11 +83,9 @@ impl Pages<'_> {
         notes.into_iter().flatten().map(Text::from).collect()
     }
 
-    /// Without the further attempts of runs, which are needed only if these are queued again.
+    /// Without the spare requests of runs.
     fn waiting(&self) -> impl Iterator<Item = &HatBinding> {
-        let is_spare = |binding| batch::waits_for_runs(binding) && Batch::of(binding).is_some_and(|it| it.attempt > 0);
-
-        self.view.bindings.all.iter().filter(move |it| bindings::phase(it) == Phase::Pending && !is_spare(it))
+        self.view.bindings.all.iter().filter(move |it| bindings::phase(it) == Phase::Pending && !bindings::is_spare(it))
     }
 }
 

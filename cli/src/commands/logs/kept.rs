@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use anyhow::Context;
+use hatrack_api::HatBinding;
 use hatrack_store::job;
 use hatrack_store::record::{Record, State};
+use jiff::Timestamp;
 use tokio::time::{Instant, sleep};
 
 use crate::args::Logs;
@@ -58,8 +60,10 @@ pub async fn show(
 
     if record.state.is_ended() {
         let details = records::time(record, clock::now()).map(|time| format!(" after {time}")).unwrap_or_default();
-        let exit =
-            Conclusion { code: record.exit_code, details, cause: record.cause.as_deref() }.print("", false, printer);
+        let attempt = records::attempt(record).map(|attempt| format!(" ({attempt})")).unwrap_or_default();
+        let conclusion = Conclusion { code: record.exit_code, details, cause: record.cause.as_deref() };
+
+        let exit = conclusion.print(&attempt, false, printer);
         name_other_ranks(record, &options.run.name, printer);
         Ok(Some(if options.follow { exit } else { Exit::Success }))
     } else if reader.has_log() {
@@ -181,14 +185,65 @@ impl Reader<'_> {
 
     /// Why the command is not running.
     async fn why(&self) -> String {
-        let Record { state, binding, namespace, cause, .. } = &self.record;
+        let Record { state, binding, namespace, .. } = &self.record;
         let request = match binding.as_ref().filter(|_| *state == State::Queued) {
             Some(binding) => self.cluster.binding(namespace, &binding.name).await.ok().flatten(),
             None => None,
         };
 
-        let parts = cause.clone().into_iter().chain(request.map(|binding| bindings::why(&binding, clock::now())));
-        let parts: Vec<String> = parts.filter(|part| !part.is_empty()).collect();
-        if parts.is_empty() { "it is about to start".to_owned() } else { parts.join("; ") }
+        why_not_running(&self.record, request.as_ref(), clock::now())
+    }
+}
+
+/// `request` is that of a queued run, if it could be read.
+fn why_not_running(record: &Record, request: Option<&HatBinding>, now: Timestamp) -> String {
+    // The record goes on to the next attempt before the request for it is let go.
+    let waits = match request.filter(|request| !bindings::is_spare(request)) {
+        Some(request) => Some(bindings::why(request, now)),
+        None => (record.state == State::Queued).then(|| "it is queued".to_owned()),
+    };
+
+    let parts = [record.cause.clone(), waits].into_iter().flatten().filter(|part| !part.is_empty());
+    let why = Some(parts.collect::<Vec<_>>().join("; ")).filter(|why| !why.is_empty());
+    let why = why.unwrap_or_else(|| "it is about to start".to_owned());
+
+    match records::attempt(record) {
+        Some(attempt) => format!("{why} ({attempt})"),
+        None => why,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    fn why(state: State, attempt: u32, request: Option<&HatBinding>) -> String {
+        let record = json!({"id": "0".repeat(32), "name": "a", "namespace": "a", "hat": "a", "wearer": "a", "keepDays": 7, "state": state,
+            "member": {"name": "a", "id": "0"}, "attempt": attempt, "requeue": 2, "submittedAt": Timestamp::UNIX_EPOCH});
+
+        why_not_running(&from_value(record).unwrap(), request, Timestamp::UNIX_EPOCH)
+    }
+
+    #[test]
+    fn a_queued_run_whose_request_is_gone_is_not_about_to_start() {
+        assert_eq!(why(State::Queued, 0, None), "it is queued");
+        assert_eq!(why(State::Starting, 0, None), "it is about to start");
+    }
+
+    #[test]
+    fn a_run_that_is_queued_again_names_its_attempt_and_not_the_hold_of_its_request() {
+        let request = |attempt: u32| {
+            let run = json!({"image": "a", "size": "a", "batch": {"member": {"name": "a", "id": "0"}, "attempt": attempt, "requeue": 2}});
+
+            from_value(
+                json!({"metadata": {}, "spec": {"hat": "a", "wearer": {"spiffeID": "spiffe://x/ada"}, "run": run}}),
+            )
+            .unwrap()
+        };
+
+        assert_eq!(why(State::Queued, 1, Some(&request(1))), "it is queued (attempt 2 of 3)");
+        assert_eq!(why(State::Queued, 0, Some(&request(0))), "the scheduler has not decided yet");
     }
 }

@@ -143,6 +143,7 @@ pub async fn run_is_queued_again_after_its_term_and_after_a_drain(lab: &mut Lab)
     let log = "attempt 0 after .\nup\nattempt 1 after 0.\nup\nattempt 2 after 1.\n";
     lab.expect("ada", "hatrack logs -f long 2>/dev/null; echo $?", 0, &[&format!("{log}0")]);
     lab.ends("long", "Succeeded", &["node-1", "attempt 3 of 5"]).await;
+    lab.expect("ada", "hatrack logs long --tail 0", 0, &["ended with 0", "(attempt 3 of 5)"]);
     lab.expect("ada", "hatrack fetch long job.old", 1, &["made no `job.old`"]);
 
     // A request to stop that comes while the first attempt saves does not concern the second.
