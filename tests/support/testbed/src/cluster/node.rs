@@ -118,8 +118,10 @@ impl Node {
     async fn start_containerd(&mut self, plane: &ControlPlane) -> Result<()> {
         self.spawn(plane, "containerd", self.command("containerd").arg(format!("--config={FOLDER}/containerd.toml")))?;
 
-        let socket = self.path("/run/containerd/containerd.sock");
-        self.eventually(plane, "the socket of containerd", || std::future::ready(socket.exists())).await
+        // Its socket is there before it has recovered its containers, and a kubelet that starts in between exits.
+        let log = self.log(plane, "containerd");
+        let has_booted = || fs::read_to_string(&log).is_ok_and(|log| log.contains("containerd successfully booted"));
+        self.eventually(plane, "the start of containerd", || std::future::ready(has_booted())).await
     }
 
     async fn start_kubelet(&mut self, plane: &ControlPlane) -> Result<()> {
@@ -153,10 +155,15 @@ impl Node {
         Ok(format!("--kubeconfig={file}"))
     }
 
-    /// Its log lies beside those of the control plane.
-    pub(super) fn spawn(&mut self, plane: &ControlPlane, name: &'static str, command: &mut Command) -> Result<()> {
+    /// The log of a program lies beside those of the control plane.
+    fn log(&self, plane: &ControlPlane, program: &str) -> PathBuf {
         let suffix = if self.number == 1 { String::new() } else { format!("-{}", self.number) };
-        let path = plane.folder().join(format!("{name}{suffix}.log"));
+
+        plane.folder().join(format!("{program}{suffix}.log"))
+    }
+
+    pub(super) fn spawn(&mut self, plane: &ControlPlane, name: &'static str, command: &mut Command) -> Result<()> {
+        let path = self.log(plane, name);
         let log = File::create(&path).map_err(Error::file("create", &path))?;
 
         command.stdout(log.try_clone().map_err(Error::file("open", &path))?).stderr(log);
