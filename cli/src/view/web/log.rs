@@ -1,37 +1,53 @@
 //! The end of a log, as a terminal would leave it: without colours, and with only the last state of a progress bar.
 
+mod line;
+
 use std::collections::VecDeque;
 
 use hatrack_web::model::Text;
 
+use self::line::{COLUMNS, Line};
+
 /// Most lines that are kept.
 pub const LINES: u32 = 500;
 
-/// Most characters of a line that are shown.
-const MAX_LINE: usize = 2000;
+/// More bytes than a line can show: a column has up to three characters of four bytes.
+const MAX_PENDING: usize = 13 * COLUMNS;
 
-/// More bytes than the characters of a line can have.
-const MAX_PENDING: usize = 5 * MAX_LINE;
+/// Most digits of a number in a control sequence.
+const MAX_DIGITS: usize = 4;
 
 const BACKSPACE: u8 = 0x08;
 const ESCAPE: u8 = 0x1b;
 
 #[derive(Debug)]
 pub struct Tail {
-    /// The last one has not ended. A line that is too long has one character more than is shown.
-    lines: VecDeque<Vec<char>>,
+    /// The last one has not ended.
+    lines: VecDeque<Line>,
     /// How many lines have ended.
     ended: u64,
     /// The index of the line that the cursor is in.
     row: usize,
     column: usize,
+    /// The row and the column at which the cursor was saved. A line break ends this, because a screen may scroll then.
+    saved: Option<(usize, usize)>,
+    /// The row of the last jump, while that line is kept.
+    jumped: Option<usize>,
     /// The bytes that are yet to be written at the cursor. They can begin with an escape sequence, and end within a character.
     pending: Vec<u8>,
 }
 
 impl Default for Tail {
     fn default() -> Self {
-        Self { lines: [Vec::new()].into(), ended: 0, row: 0, column: 0, pending: Vec::new() }
+        Self {
+            lines: [Line::default()].into(),
+            ended: 0,
+            row: 0,
+            column: 0,
+            saved: None,
+            jumped: None,
+            pending: Vec::new(),
+        }
     }
 }
 
@@ -39,7 +55,7 @@ impl Tail {
     pub fn add(&mut self, output: &[u8]) {
         for &byte in output {
             if matches!(byte, b'\r' | b'\n' | BACKSPACE | ESCAPE) {
-                self.column = overwrite(&mut self.lines[self.row], self.column, &self.pending);
+                self.column = self.lines[self.row].write(self.column, &self.pending);
                 self.pending.clear();
             }
 
@@ -61,24 +77,46 @@ impl Tail {
     fn next_line(&mut self) {
         self.row += 1;
         self.column = 0;
+        self.saved = None;
 
         if self.row == self.lines.len() {
-            self.lines.push_back(Vec::new());
+            self.lines.push_back(Line::default());
             self.ended += 1;
         }
         if self.lines.len() > LINES as usize + 1 {
             self.lines.pop_front();
             self.row -= 1;
+            self.jumped = self.jumped.and_then(|row| row.checked_sub(1));
         }
     }
 
-    /// Knows the commands with which progress bars are redrawn: those of ECMA-48 that move the cursor by lines or columns, or erase.
+    /// A log has no screen. Text for a place on one gets a new line, where it neither joins nor overwrites other text.
+    fn jump(&mut self) {
+        self.row = self.lines.len() - 1;
+        self.column = 0;
+        self.saved = None;
+
+        if !self.lines[self.row].is_empty() {
+            self.next_line();
+        }
+        self.jumped = Some(self.row);
+    }
+
+    /// After a jump, only the lines that were written since are in the order of the screen.
+    fn move_to(&mut self, row: usize) {
+        match self.jumped {
+            Some(first) if !(first..self.lines.len()).contains(&row) => self.jump(),
+            _ => self.row = row.min(self.lines.len() - 1),
+        }
+    }
+
+    /// Knows the commands with which progress bars are redrawn: those that move, save or restore the cursor, or erase.
     fn obey(&mut self, command: u8, number: usize) {
         let steps = number.max(1);
 
         match (command, number) {
-            (b'A', _) => self.row = self.row.saturating_sub(steps),
-            (b'B', _) => self.row = (self.row + steps).min(self.lines.len() - 1),
+            (b'A', _) => self.move_to(self.row.saturating_sub(steps)),
+            (b'B', _) => self.move_to(self.row + steps),
             (b'C', _) => self.column = self.column.saturating_add(steps),
             (b'D', _) => self.column = self.column.saturating_sub(steps),
             (b'E' | b'F', _) => {
@@ -86,25 +124,35 @@ impl Tail {
                 self.column = 0;
             }
             (b'G', _) => self.column = steps - 1,
+            (b'H' | b'd' | b'f', _) | (b'J', 2) => self.jump(),
             (b'J', 0) => {
-                self.lines[self.row].truncate(self.column);
-                self.lines.range_mut(self.row + 1..).for_each(Vec::clear);
+                self.lines[self.row].erase_from(self.column);
+                self.lines.range_mut(self.row + 1..).for_each(|line| line.erase_from(0));
             }
-            (b'K', 0) => self.lines[self.row].truncate(self.column),
-            (b'K', 1) => self.lines[self.row].iter_mut().take(self.column.saturating_add(1)).for_each(|it| *it = ' '),
-            (b'K', 2) => self.lines[self.row].clear(),
+            (b'K', 0) => self.lines[self.row].erase_from(self.column),
+            (b'K', 1) => self.lines[self.row].erase(0, self.column.saturating_add(1)),
+            (b'K', 2) => self.lines[self.row].erase_from(0),
+            (b'X', _) => self.lines[self.row].erase(self.column, steps),
+            (b's', 0) => self.saved = Some((self.row, self.column)),
+            (b'u', 0) => match self.saved {
+                Some(saved) => (self.row, self.column) = saved,
+                None => self.jump(),
+            },
             _ => {}
         }
     }
 
     /// The lines with their numbers.
     pub fn lines(&self) -> Vec<(u64, Text)> {
-        let mut lines = Vec::from(self.lines.clone());
-        overwrite(&mut lines[self.row], self.column, &self.pending);
+        let mut current = self.lines[self.row].clone();
+        current.write(self.column, &self.pending);
+
+        let mut lines: Vec<&Line> = self.lines.iter().collect();
+        lines[self.row] = &current;
 
         let first = self.ended + 1 - lines.len() as u64;
         lines.pop_if(|open| open.is_empty());
-        (first..).zip(lines.iter().map(|line| text(line))).collect()
+        (first..).zip(lines.into_iter().map(Line::text)).collect()
     }
 
     pub fn has_dropped_lines(&self) -> bool {
@@ -112,31 +160,24 @@ impl Tail {
     }
 }
 
-/// Writes the text of `output` into a line from `column` on, and returns the column after it.
-fn overwrite(line: &mut Vec<char>, mut column: usize, output: &[u8]) -> usize {
-    let output = String::from_utf8_lossy(output).replace('\t', "    ");
-
-    for character in anstream::adapter::strip_str(&output).flat_map(str::chars) {
-        let place = column.min(MAX_LINE);
-        line.resize(line.len().max(place + 1), ' ');
-        line[place] = character;
-        column = column.saturating_add(1);
-    }
-    column
-}
-
-fn text(line: &[char]) -> Text {
-    let cut = (line.len() > MAX_LINE).then_some(&'…');
-
-    line.iter().take(MAX_LINE).chain(cut).collect::<String>().trim_end_matches(' ').to_owned().into()
-}
-
-/// The letter and the number of a whole sequence such as `ESC [ 2 A`. A missing number is 0.
+/// The letter and the number of a whole sequence such as `ESC [ 2 A`, or of its equivalent. A number that is missing or not needed is 0.
 fn control_sequence(bytes: &[u8]) -> Option<(u8, usize)> {
-    let [ESCAPE, b'[', digits @ .., command @ b'A'..=b'Z'] = bytes else { return None };
-    let is_number = digits.len() <= 4 && digits.iter().all(u8::is_ascii_digit);
+    match bytes {
+        [ESCAPE, b'7'] => Some((b's', 0)),
+        [ESCAPE, b'8'] => Some((b'u', 0)),
+        [ESCAPE, b'M'] => Some((b'A', 0)),
+        [ESCAPE, b'[', place @ .., command @ (b'H' | b'f')] if place.len() <= 2 * MAX_DIGITS + 1 => {
+            place.split(|byte| *byte == b';').all(|digits| number(digits).is_some()).then_some((*command, 0))
+        }
+        [ESCAPE, b'[', digits @ .., command] if command.is_ascii_alphabetic() => Some((*command, number(digits)?)),
+        _ => None,
+    }
+}
 
-    is_number.then(|| (*command, digits.iter().fold(0, |number, digit| number * 10 + usize::from(digit - b'0'))))
+fn number(digits: &[u8]) -> Option<usize> {
+    let is_number = digits.len() <= MAX_DIGITS && digits.iter().all(u8::is_ascii_digit);
+
+    is_number.then(|| digits.iter().fold(0, |number, digit| number * 10 + usize::from(digit - b'0')))
 }
 
 #[cfg(test)]
@@ -229,6 +270,100 @@ mod tests {
     }
 
     #[test]
+    fn a_number_of_more_than_four_digits_is_ignored() {
+        assert_eq!(shown(b"ab\x1b[9999Dc\nab\x1b[10000Dc"), ["0 cb", "1 abc"]);
+        assert_eq!(shown(format!("ab\x1b[{}Dc", "9".repeat(30)).as_bytes()), ["0 abc"]);
+    }
+
+    #[test]
+    fn a_wide_character_overwrites_two_columns() {
+        assert_eq!(shown("train 1 9it/s]\r訓練 🚀 8it/s]".as_bytes()), ["0 訓練 🚀 8it/s]"]);
+        assert_eq!(shown("訓練 50%\rtest".as_bytes()), ["0 test 50%"]);
+        assert_eq!(shown("ok 1\r⚠\u{fe0f} 2".as_bytes()), shown("⚠\u{fe0f} 2".as_bytes()));
+    }
+
+    #[test]
+    fn a_wide_character_that_loses_a_half_is_erased() {
+        let output = "訓練\ra\n訓練\x08a\n訓練\x08\x1b[K\n訓練\r\x1b[1K";
+
+        assert_eq!(shown(output.as_bytes()), ["0 a 練", "1 訓 a", "2 訓", "3   練"]);
+    }
+
+    #[test]
+    fn a_combining_mark_takes_no_column_and_none_is_lost() {
+        assert_eq!(shown("cafe 1\rcafe\u{301}\nか\u{3099} 1\rg".as_bytes()), ["0 cafe\u{301} 1", "1 g  1"]);
+
+        let marks = "\u{301}".repeat(9);
+        assert_eq!(shown(format!("a{marks}").as_bytes()), [format!("0 a{marks}")]);
+    }
+
+    #[test]
+    fn a_tab_moves_to_the_next_stop_and_erases_nothing() {
+        let output = b"epoch\tloss\n1\t0.5\r\t0.4\naccuracy\t1";
+
+        assert_eq!(shown(output), ["0 epoch   loss", "1 1       0.4", "2 accuracy        1"]);
+    }
+
+    #[test]
+    fn the_cursor_returns_to_where_it_was_saved() {
+        assert_eq!(shown(b"step \x1b71\x1b82\x1b83"), ["0 step 3"]);
+        assert_eq!(shown(b"a 1\nb \x1b[s\x1bM2\x1b[u3"), ["0 a 2", "1 b 3"]);
+    }
+
+    #[test]
+    fn a_cursor_that_was_saved_before_a_line_break_erases_nothing() {
+        let output = b"\x1b7step 1\nerror\n\x1b8\x1b[Jstep 2\x1b8step 3";
+
+        assert_eq!(shown(output), ["0 step 1", "1 error", "2 step 2", "3 step 3"]);
+    }
+
+    #[test]
+    fn text_for_a_place_on_the_screen_gets_a_line_of_its_own() {
+        for jump in ["\x1b[H", "\x1b[2J", "\x1b[H\x1b[J", "\x1b[50;1H\x1b[2K", "\x1b[24;80f", "\x1b[3d"] {
+            assert_eq!(shown(format!("a\nb\x1b[A{jump}c").as_bytes()), ["0 a", "1 b", "2 c"]);
+
+            let status = format!("\x1b7{jump}step 1234567\x1b8loss 0.1");
+            assert_eq!(shown(status.as_bytes()), ["0 step 1234567", "1 loss 0.1"]);
+        }
+        assert_eq!(shown(b"a \x1b[1;31mHalf"), ["0 a Half"]);
+        assert_eq!(shown(b"ab\x1b[2K\x1b[Hc\x1b[3Jd\x1b[1;1;1;1;1;1He"), ["0 cde"]);
+    }
+
+    #[test]
+    fn after_a_jump_only_newer_lines_are_redrawn() {
+        assert_eq!(shown(b"error\n\x1b[H\x1bMx"), ["0 error", "1 x"]);
+        assert_eq!(shown(b"a\x1b[Hb\x1b[Ec"), ["0 a", "1 b", "2 c"]);
+
+        let bars = "a\n".repeat(600) + "\x1b[Houter 1\ninner 1\x1b[Fouter 2\x1b[Anew";
+        assert_eq!(shown(bars.as_bytes())[497..], ["599 a", "600 outer 2", "601 inner 1", "602 new"]);
+    }
+
+    #[test]
+    fn erased_columns_leave_no_digits_and_no_ellipsis() {
+        assert_eq!(shown(b"loss 0.123\r\x1b[20Xloss 0.5\n1234\r\x1b[2X"), ["0 loss 0.5", "1   34"]);
+        assert_eq!(shown("訓練a\x1b[2G\x1b[2X".as_bytes()), ["0     a"]);
+        assert_eq!(shown(b"ab\r\x1b[X\nab\r\x1b[2X"), ["0  b"]);
+        assert_eq!(shown(("a".repeat(3000) + "\x1b[1K\rok").as_bytes()), ["0 ok"]);
+    }
+
+    #[test]
+    fn the_bytes_of_an_open_line_are_limited_to_what_it_can_show() {
+        let largest = "𝐚\u{1d167}\u{1d167}";
+        let mut tail = Tail::default();
+        tail.add(largest.repeat(2 * COLUMNS).as_bytes());
+
+        assert_eq!(tail.pending.len(), MAX_PENDING);
+        assert!(Line::default().write(0, &tail.pending) > COLUMNS);
+    }
+
+    #[test]
+    fn wide_characters_count_twice_for_the_length_of_a_line() {
+        let full = "訓".repeat(COLUMNS / 2);
+
+        assert_eq!(shown(format!("{full}\n{full}練").as_bytes()), [format!("0 {full}"), format!("1 {full}…")]);
+    }
+
+    #[test]
     fn a_link_shows_its_text_and_an_unfinished_sequence_ends_with_its_line() {
         assert_eq!(shown(b"\x1b]8;;file:a\x1b\\text\x1b]8;;\x1b\\\n\x1b]0;title\nnext"), ["0 text", "1 ", "2 next"]);
     }
@@ -238,6 +373,6 @@ mod tests {
         let lines = shown(("a\n".repeat(600) + &"é".repeat(9000)).as_bytes());
 
         assert_eq!((lines.len(), lines[0].as_str()), (501, "100 a"));
-        assert_eq!(lines[500], format!("600 {}…", "é".repeat(MAX_LINE)));
+        assert_eq!(lines[500], format!("600 {}…", "é".repeat(COLUMNS)));
     }
 }
