@@ -31,24 +31,6 @@ async fn serve(mut command: Command) -> (Watching, String) {
     (web, url)
 }
 
-/// Saves the page in three looks if `HATRACK_SCREENSHOTS` names a folder. In none may it be wider than its window.
-pub async fn fits_each_window(browser: &Browser, name: &str) {
-    let mut colours = Vec::new();
-
-    for (scheme, width) in [("dark", 1280), ("light", 360), ("light", 1280)] {
-        browser.prefer(scheme).await;
-        browser.resize(width, 900).await;
-        if let Some(folder) = std::env::var_os("HATRACK_SCREENSHOTS") {
-            browser.screenshot(&std::path::Path::new(&folder).join(format!("{name}-{scheme}-{width}.png"))).await;
-        }
-
-        let overflow = "document.documentElement.scrollWidth - document.documentElement.clientWidth";
-        assert_eq!(browser.evaluate(overflow).await, 0, "{name} at {width}");
-        colours.push(browser.evaluate("getComputedStyle(document.body).backgroundColor").await);
-    }
-    assert_ne!(colours[0], colours[1]);
-}
-
 /// A cluster of its own, with the namespace for the records of runs.
 async fn private_plane() -> PrivateControlPlane {
     let plane = ControlPlane::private(Options::default()).await.unwrap();
@@ -114,13 +96,13 @@ async fn the_page_follows_a_change_an_outage_and_the_end_of_its_server() {
     set_ready(&cluster, &reader.node, "True").await;
     browser.until(&state, |text| text == "Ready").await;
     assert_eq!(browser.evaluate("document.activeElement.value").await, "typed");
-    fits_each_window(&browser, "phones").await;
+    browser.fits_each_window("phones").await;
 
     reader.proxy.cut().await;
     set_ready(&cluster, &reader.node, "False").await;
     assert!(browser.shows("#banner", "last known state, from").await.contains("s ago. failed to"));
     assert_eq!([browser.text(&state).await, browser.text("#freshness").await], ["Ready", "Not live"]);
-    fits_each_window(&browser, "outage").await;
+    browser.fits_each_window("outage").await;
 
     reader.proxy.restore().unwrap();
     browser.shows(&state, "NotReady").await;
@@ -299,7 +281,7 @@ async fn a_request_behind_a_hat_that_does_not_stop_is_told_so_and_led_to_the_cau
         browser.shows("main", start).await;
         assert_eq!(browser.evaluate("document.querySelectorAll('.schedule svg .estimated').length").await, bars);
         browser.shows(".schedule", if is_assigned { "Being stopped" } else { "still stopping a hat" }).await;
-        fits_each_window(&browser, &format!("stopping-{is_assigned}")).await;
+        browser.fits_each_window(&format!("stopping-{is_assigned}")).await;
 
         browser.open(&format!("{url}rack")).await;
         assert!(!browser.shows("#machines", "job.service hangs").await.contains("doctor"));
@@ -358,7 +340,7 @@ async fn an_array_is_one_row_that_opens_and_stays_open() {
     assert!(browser.shows("#runs", "29 Queued, 1 TimedOut").await.contains("sweep-3"));
     assert!(browser.text(".members a").await.starts_with("sweep-27\nsweep-0\n"));
     assert_eq!(browser.evaluate("document.activeElement.tagName").await, "SUMMARY");
-    fits_each_window(&browser, "runs").await;
+    browser.fits_each_window("runs").await;
 
     browser.tab_to(".members > p > a").await;
     browser.press(&ENTER.to_string()).await;
@@ -432,7 +414,7 @@ async fn markup_in_any_field_stays_text() {
         browser.until("main", |text| fields.iter().all(|field| text.contains(&format!("{field}{MARKUP}")))).await;
 
         assert_eq!(browser.evaluate("document.querySelectorAll('img, b, [onerror]').length").await, 0, "{page}");
-        fits_each_window(&browser, &format!("markup-{}", page.split('?').next().unwrap())).await;
+        browser.fits_each_window(&format!("markup-{}", page.split('?').next().unwrap())).await;
     }
 
     browser.open(&format!("{url}rack?find={MARKUP}")).await;

@@ -9,7 +9,6 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::process::Command;
 
-use super::web::fits_each_window;
 use super::{Ended, Watching};
 
 /// The simulated rack with a clock that stands.
@@ -93,7 +92,7 @@ async fn the_rack_shows_what_is_free_and_its_commands_work_as_copied() {
         browser.text("#machine-phones-1 .devices .busy.state").await,
         ["phone-tester: default/ci"; 12].join("\n")
     );
-    fits_each_window(&browser, "rack").await;
+    browser.fits_each_window("rack").await;
 
     browser
         .devtools("Browser.grantPermissions", json!({"permissions": ["clipboardReadWrite", "clipboardSanitizedWrite"]}))
@@ -152,7 +151,7 @@ async fn the_manual_shows_the_timeline_of_the_simulated_rack() {
     let dashes =
         |class: &str| format!("getComputedStyle(document.querySelector('.row .{class} rect')).strokeDasharray");
     assert_ne!(browser.evaluate(&dashes("promised")).await, browser.evaluate(&dashes("estimated")).await);
-    fits_each_window(&browser, "timeline").await;
+    browser.fits_each_window("timeline").await;
     if std::env::var_os("HATRACK_RECORD").is_some() {
         browser.resize(1100, 510).await;
         browser.screenshot(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/timeline.png").as_ref()).await;
@@ -166,5 +165,5 @@ async fn the_manual_shows_the_timeline_of_the_simulated_rack() {
         assert!(cells[4] == "0.00" || charted.lines().any(is_same), "{cells:?} in {charted}");
     }
     assert!(printed.lines().count() >= 4, "{printed}");
-    fits_each_window(&browser, "usage").await;
+    browser.fits_each_window("usage").await;
 }

@@ -40,6 +40,7 @@ pub async fn page_follows_the_log_of_its_wearer(lab: &mut Lab) {
     assert_eq!(browser.evaluate(below).await, true);
     let is_in_sight = "document.querySelector('#log').getBoundingClientRect().bottom <= innerHeight";
     assert_eq!(browser.evaluate(is_in_sight).await, true);
+    browser.fits_each_window("log").await;
     assert_eq!(browser.errors().await, [""; 0]);
 
     let commands = browser.text("#run code").await;

@@ -152,7 +152,7 @@ impl Browser {
     }
 
     /// `light` or `dark`.
-    pub async fn prefer(&self, scheme: &str) {
+    async fn prefer(&self, scheme: &str) {
         let features = json!([{"name": "prefers-color-scheme", "value": scheme}]);
 
         self.devtools("Emulation.setEmulatedMedia", json!({"features": features})).await;
@@ -164,6 +164,24 @@ impl Browser {
         let severe = entries.as_array().unwrap().iter().filter(|entry| entry["level"] == "SEVERE");
 
         severe.map(|entry| entry["message"].to_string()).collect()
+    }
+
+    /// Saves the page in three looks if `HATRACK_SCREENSHOTS` names a folder. In none may it be wider than its window.
+    pub async fn fits_each_window(&self, name: &str) {
+        let mut colours = Vec::new();
+
+        for (scheme, width) in [("dark", 1280), ("light", 360), ("light", 1280)] {
+            self.prefer(scheme).await;
+            self.resize(width, 900).await;
+            if let Some(folder) = std::env::var_os("HATRACK_SCREENSHOTS") {
+                self.screenshot(&Path::new(&folder).join(format!("{name}-{scheme}-{width}.png"))).await;
+            }
+
+            let overflow = "document.documentElement.scrollWidth - document.documentElement.clientWidth";
+            assert_eq!(self.evaluate(overflow).await, 0, "{name} at {width}");
+            colours.push(self.evaluate("getComputedStyle(document.body).backgroundColor").await);
+        }
+        assert_ne!(colours[0], colours[1]);
     }
 
     /// Saves the window as PNG.
