@@ -4,6 +4,9 @@ const PAUSE = Number(document.body.dataset.pause);
 const TIMEOUT = 10_000;
 const RESTART = "If it has ended, start it again and open the new address.";
 
+/** Where this script has last scrolled the log to. It is infinite once the reader has scrolled up from there. */
+let scrolledTo = 0;
+
 /** Makes `old` look like `fresh`. Nodes stay where they can, and so do the focus, a selection, typed text and open rows. */
 function update(/** @type {Node} */ old, /** @type {Node} */ fresh) {
   if (!(old instanceof Element && fresh instanceof Element)) {
@@ -50,19 +53,23 @@ function keyed(/** @type {Element} */ parent) {
 function show(/** @type {string} */ html) {
   const page = document.getElementById("page");
   const fresh = new DOMParser().parseFromString(html, "text/html").getElementById("page");
-  const log = document.getElementById("log");
-  const isAtEnd = !log || log.scrollTop + log.clientHeight >= log.scrollHeight - 8;
   const focused = document.activeElement;
 
-  if (page && fresh) update(page, fresh);
-  if (isAtEnd) scrollLog();
+  if (page && fresh) keepLogAtEnd(() => update(page, fresh));
   // A row that has moved has lost the focus.
   if (focused instanceof HTMLElement && focused !== document.activeElement) focused.focus({ preventScroll: true });
 }
 
-function scrollLog() {
+/** Shows the end of the log after a change, unless the reader has left it. A box that shrinks also hides the end. */
+function keepLogAtEnd(change = () => {}) {
+  const old = document.getElementById("log");
+  const isFollowed = !old || old.scrollTop >= Math.min(scrolledTo, old.scrollHeight - old.clientHeight) - 8;
+
+  change();
+
   const log = document.getElementById("log");
-  log?.scrollTo({ top: log.scrollHeight });
+  if (isFollowed) log?.scrollTo({ top: log.scrollHeight });
+  scrolledTo = isFollowed && log ? log.scrollTop : Number.POSITIVE_INFINITY;
 }
 
 /** Says since when the server is silent. `null` means that it answers. */
@@ -73,6 +80,7 @@ function report(/** @type {Date | null} */ since) {
   banner.hidden = !since;
   const time = since?.toLocaleString([], { dateStyle: "medium", timeStyle: "medium", hour12: false });
   banner.textContent = `hatrack web does not answer, so this page has not changed since ${time}. ${RESTART}`;
+  keepLogAtEnd();
 }
 
 async function follow() {
@@ -115,5 +123,6 @@ async function copy(/** @type {MouseEvent} */ event) {
 }
 
 document.addEventListener("click", copy);
-scrollLog();
+window.addEventListener("resize", () => keepLogAtEnd());
+keepLogAtEnd();
 follow();

@@ -5,6 +5,9 @@ use hatrack_testbed::Program;
 
 use crate::lab::{Lab, WAITS};
 
+const IS_AT_END: &str =
+    "(log => log.scrollHeight - log.scrollTop - log.clientHeight < 2)(document.querySelector('#log'))";
+const IS_IN_SIGHT: &str = "document.querySelector('#log').getBoundingClientRect().bottom <= innerHeight";
 const MARKUP: &str = "</pre><img src=x onerror=alert(1)>";
 
 /// A running `hatrack web` of a user, and its address.
@@ -22,7 +25,7 @@ pub async fn page_follows_the_log_of_its_wearer(lab: &mut Lab) {
         &format!("plain -- sh -c '{first}; until [ -e /dev/shm/done ]; do sleep 0.2; done; echo last; exit 3'"),
     )
     .await;
-    let (_web, url) = serve(lab, "ada").await;
+    let (web, url) = serve(lab, "ada").await;
     let browser = Browser::start().await;
 
     browser.open(&format!("{url}runs?find=watched")).await;
@@ -33,13 +36,18 @@ pub async fn page_follows_the_log_of_its_wearer(lab: &mut Lab) {
     assert!(log.starts_with("403\n"), "{log}");
     browser.shows("#notes", "last 500 lines").await;
 
+    // A smaller window neither moves a reader who has scrolled up, nor ends the following.
+    for (top, height, is_at_end) in [(100, 760, false), (100_000, 900, true)] {
+        browser.evaluate(&format!("document.querySelector('#log').scrollTop = {top}")).await;
+        assert_eq!(is_at_end_in_window(&browser, height).await, is_at_end);
+    }
+    assert!(is_at_end_in_window(&browser, 800).await);
+
     lab.finish("watched");
     browser.shows("#log", "up\nlast").await;
     browser.shows("#run .state", "Failed with 3").await;
-    let below = "(log => log.scrollHeight - log.scrollTop - log.clientHeight < 2)(document.querySelector('#log'))";
-    assert_eq!(browser.evaluate(below).await, true);
-    let is_in_sight = "document.querySelector('#log').getBoundingClientRect().bottom <= innerHeight";
-    assert_eq!(browser.evaluate(is_in_sight).await, true);
+    assert_eq!(browser.evaluate(IS_AT_END).await, true);
+    assert_eq!(browser.evaluate(IS_IN_SIGHT).await, true);
     browser.fits_each_window("log").await;
     assert_eq!(browser.errors().await, [""; 0]);
 
@@ -57,12 +65,28 @@ pub async fn page_follows_the_log_of_its_wearer(lab: &mut Lab) {
     lab.expect("ada", commands.lines().last().unwrap(), 0, &[]);
     browser.shows("#run .state", "Cancelled").await;
 
+    // The banner takes its room from the log.
+    browser.open(&format!("{url}run{}", query.as_str().unwrap())).await;
+    browser.shows("#log", "up\nlast").await;
+    drop(web);
+    browser.shows("#ended", "does not answer").await;
+    assert_eq!(browser.evaluate(IS_AT_END).await, true);
+    assert_eq!(browser.evaluate(IS_IN_SIGHT).await, true);
+
     // bob may list runs from his first on.
     lab.expect("bob", "hatrack run plain --no-files -- true", 0, &[]);
     let (_web, url) = serve(lab, "bob").await;
     browser.open(&format!("{url}run{}", query.as_str().unwrap())).await;
     browser.shows("#notes", "ada sees this log").await;
     assert_eq!(browser.text("#log, #run code").await, "");
+}
+
+async fn is_at_end_in_window(browser: &Browser, height: u32) -> bool {
+    browser.evaluate("void (window.resized = new Promise(done => addEventListener('resize', () => done())))").await;
+    browser.resize(1280, height).await;
+    browser.evaluate("window.resized").await;
+
+    browser.evaluate(IS_AT_END).await == true
 }
 
 /// The log is cut as by a power cut, and the next attempt writes beyond the place where its followers were.
