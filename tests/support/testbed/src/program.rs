@@ -18,9 +18,13 @@ use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
 use self::log::Log;
+use crate::logs::last_lines;
 
 /// What takes longer than this does not come any more: the machine may be busy, and no test waits for it otherwise.
 pub const PATIENCE: Duration = Duration::from_mins(3);
+
+/// How many lines of each program's log a failed test shows.
+const SHOWN_LINES: usize = 30;
 
 /// Waits for something that has to happen.
 ///
@@ -46,9 +50,10 @@ pub fn timed<T>(what: &str, future: impl Future<Output = T>) -> impl Future<Outp
 }
 
 /// A running program that logs JSON to standard error and serves `/metrics`, `/healthz` and `/readyz`. It is killed when the value is
-/// dropped. Its methods panic, and so fail the test, when what they wait for does not come.
+/// dropped. Its methods panic, and so fail the test, when what they wait for does not come. A test that fails prints the end of the log.
 #[derive(Debug)]
 pub struct Program {
+    name: String,
     child: Child,
     log: Log,
 }
@@ -73,7 +78,7 @@ impl Program {
     fn spawn(command: &mut Command) -> Self {
         let mut child = command.stderr(Stdio::piped()).spawn().unwrap();
         let log = Log::read(child.stderr.take().unwrap());
-        Self { child, log }
+        Self { name: command.get_program().display().to_string(), child, log }
     }
 
     /// Every line that the program has written so far.
@@ -205,5 +210,10 @@ impl Drop for Program {
     fn drop(&mut self) {
         _ = self.child.kill();
         _ = self.child.wait();
+
+        if std::thread::panicking() {
+            let lines: Vec<String> = self.lines().iter().map(Value::to_string).collect();
+            println!("--- {}\n{}", self.name, last_lines(&lines.join("\n"), SHOWN_LINES));
+        }
     }
 }
