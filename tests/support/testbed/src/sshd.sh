@@ -13,5 +13,7 @@ touch /run/hatrack-agent
 mount --bind "$agent" /run/hatrack-agent
 { grep -v '^hatrack-gate:' /etc/passwd && echo 'hatrack-gate:*:64123:0::/:/bin/sh'; } >/run/passwd
 mount --bind /run/passwd /etc/passwd
+# bash would read it before each command of root.
+[ ! -f /root/.bashrc ] || mount --bind /dev/null /root/.bashrc
 /usr/sbin/sshd -D -e -f "$folder/sshd_config" 2>>"$folder/log" &
 cat >/dev/null
