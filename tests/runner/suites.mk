@@ -32,9 +32,10 @@ endif
 
 check: $(CHECK)
 
-# All is compiled before the suites run side by side, so that none waits for another's compiler.
+# All is compiled before the suites run side by side, so that none waits for another's compiler. `servers` is the longest and often
+# waits, so the others run beside it one after another.
 test: setup lint packaged compile
-	$(AGAIN) --jobs=3 --assume-old=setup servers unit scripts sources
+	$(AGAIN) --jobs=2 --assume-old=setup servers scripts unit sources
 
 test-all: test $(SLOW)
 
@@ -135,7 +136,10 @@ $(call parts_of,boot): boot-%: setup setup-boot
 
 # An ignored test whose name begins with `subprocess_` is started by another test. `--tests` leaves out a target with `test = false`.
 ignored-kills: setup
-	$(STEP) $(CARGO_TEST) --tests -- --ignored --skip subprocess_ --skip radicle:: --skip phones::
+	$(STEP) $(CARGO_TEST) --tests -- --ignored --skip subprocess_ --skip radicle:: --skip phones:: --skip rack::
+
+ignored-rack:
+	$(STEP) $(CARGO_TEST) --test simulation -- --ignored
 
 ignored-radicle: setup
 	$(STEP) $(CARGO_TEST) --test keeper -- --ignored radicle::

@@ -4,6 +4,7 @@
 mod invariants;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use fastrand::Rng;
@@ -21,7 +22,9 @@ use crate::operator::Operator;
 use crate::{seeds, violation};
 
 const STEPS: usize = 150;
-const SEEDS: u64 = 8;
+const SEEDS: u64 = 2;
+/// Those that `make ignored-rack` adds.
+const MORE_SEEDS: Range<u64> = SEEDS..8;
 /// Maximum number of seeds until a disabled rule must violate its invariant.
 const SEEDS_FOR_A_RULE: u64 = 40;
 const MOST_BINDINGS: usize = 30;
@@ -227,7 +230,7 @@ impl Rack {
     }
 }
 
-fn keeps_its_promises(rack: fn(u64, Rules) -> Rack, test: &str) {
+fn keeps_its_promises(rack: fn(u64, Rules) -> Rack, seeds: Range<u64>, test: &str) {
     let run = |seed| {
         violation(|| rack(seed, Rules::default()).run()).unwrap_or_else(|message| {
             panic!(
@@ -236,18 +239,25 @@ fn keeps_its_promises(rack: fn(u64, Rules) -> Rack, test: &str) {
         })
     };
 
-    let kept: usize = seeds(SEEDS).map(run).sum();
-    assert!(kept >= 2 * seeds(SEEDS).count(), "only {kept} promises were made");
+    let kept: usize = seeds.clone().map(run).sum();
+    assert!(kept >= 2 * seeds.count(), "only {kept} promises were made");
 }
 
 #[test]
 fn a_busy_rack_is_shared_fairly_and_keeps_its_promises() {
-    keeps_its_promises(Rack::new, "a_busy_rack");
+    keeps_its_promises(Rack::new, seeds(SEEDS), "a_busy_rack");
 }
 
 #[test]
 fn shares_and_multi_node_jobs_change_nothing_about_that() {
-    keeps_its_promises(Rack::mixed, "shares_and");
+    keeps_its_promises(Rack::mixed, seeds(SEEDS), "shares_and");
+}
+
+#[test]
+#[ignore = "takes minutes: `make ignored` runs it"]
+fn both_racks_keep_their_promises_with_more_seeds() {
+    keeps_its_promises(Rack::new, MORE_SEEDS, "a_busy_rack");
+    keeps_its_promises(Rack::mixed, MORE_SEEDS, "shares_and");
 }
 
 fn violates(rack: impl Fn(u64) -> Rack, expected: &str) {
