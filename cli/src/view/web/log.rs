@@ -102,11 +102,11 @@ impl Tail {
         self.jumped = Some(self.row);
     }
 
-    /// After a jump, only the lines that were written since are in the order of the screen.
-    fn move_to(&mut self, row: usize) {
+    /// After a jump, only the lines that were written since are in the order of the screen. `None` is above all lines.
+    fn move_to(&mut self, row: Option<usize>) {
         match self.jumped {
-            Some(first) if !(first..self.lines.len()).contains(&row) => self.jump(),
-            _ => self.row = row.min(self.lines.len() - 1),
+            Some(first) if !row.is_some_and(|row| (first..self.lines.len()).contains(&row)) => self.jump(),
+            _ => self.row = row.unwrap_or(0).min(self.lines.len() - 1),
         }
     }
 
@@ -115,8 +115,8 @@ impl Tail {
         let steps = number.max(1);
 
         match (command, number) {
-            (b'A', _) => self.move_to(self.row.saturating_sub(steps)),
-            (b'B', _) => self.move_to(self.row + steps),
+            (b'A', _) => self.move_to(self.row.checked_sub(steps)),
+            (b'B', _) => self.move_to(Some(self.row + steps)),
             (b'C', _) => self.column = self.column.saturating_add(steps),
             (b'D', _) => self.column = self.column.saturating_sub(steps),
             (b'E' | b'F', _) => {
@@ -283,6 +283,14 @@ mod tests {
     }
 
     #[test]
+    fn an_emoji_with_its_selector_is_one_wide_character() {
+        assert_eq!(shown("⚡\u{fe0f} 10%\rok 20%".as_bytes()), ["0 ok 20%"]);
+        assert_eq!(shown("⚠\u{fe0f} 1\rx".as_bytes()), ["0 x  1"]);
+        assert_eq!(shown("a訓 1\r⚠\u{fe0f}".as_bytes()), ["0 ⚠\u{fe0f}  1"]);
+        assert_eq!(shown("⚡a\x1b[2G\u{fe0f}".as_bytes()), ["0 ⚡\u{fe0f}a"]);
+    }
+
+    #[test]
     fn a_wide_character_that_loses_a_half_is_erased() {
         let output = "訓練\ra\n訓練\x08a\n訓練\x08\x1b[K\n訓練\r\x1b[1K";
 
@@ -332,6 +340,7 @@ mod tests {
     #[test]
     fn after_a_jump_only_newer_lines_are_redrawn() {
         assert_eq!(shown(b"error\n\x1b[H\x1bMx"), ["0 error", "1 x"]);
+        assert_eq!(shown(b"\x1b[10;1Herror\x1b[Fstep 1"), ["0 error", "1 step 1"]);
         assert_eq!(shown(b"a\x1b[Hb\x1b[Ec"), ["0 a", "1 b", "2 c"]);
 
         let bars = "a\n".repeat(600) + "\x1b[Houter 1\ninner 1\x1b[Fouter 2\x1b[Anew";

@@ -8,7 +8,7 @@ pub const COLUMNS: usize = 2000;
 
 const TAB_WIDTH: usize = 8;
 
-/// It turns the narrow symbol before it into a wide emoji, and so takes a column.
+/// It turns the narrow symbol before it into a wide emoji.
 const EMOJI_SELECTOR: char = '\u{fe0f}';
 
 /// A character, and the combining marks that follow it.
@@ -40,11 +40,10 @@ impl Line {
 
         // A mark that finds no room gets a column of its own.
         if character.width() == Some(0)
-            && character != EMOJI_SELECTOR
             && let Some(room) = self.room_for_mark(column)
         {
             *room = Some(character);
-            return 0;
+            return if character == EMOJI_SELECTOR { self.widen(column - 1) } else { 0 };
         }
 
         let width = if character.width() == Some(2) { 2 } else { 1 };
@@ -57,6 +56,18 @@ impl Line {
         self.0[start] = [Some(character), None, None];
         self.0[start + 1..end].fill(CONTINUATION);
         width
+    }
+
+    /// Gives a narrow character a second column, and returns how many columns it has gained.
+    fn widen(&mut self, column: usize) -> usize {
+        let is_wide = self.0[column..].iter().take(2).any(|cell| *cell == CONTINUATION);
+        if is_wide || column == COLUMNS {
+            return 0;
+        }
+
+        self.put(column + 1, ' ');
+        self.0[column + 1] = CONTINUATION;
+        1
     }
 
     fn room_for_mark(&mut self, column: usize) -> Option<&mut Option<char>> {
@@ -109,6 +120,7 @@ mod tests {
         let mut line = Line::default();
 
         assert_eq!(line.write(9999, "a訓".as_bytes()), 10_002);
+        assert_eq!(line.write(COLUMNS, "⚠\u{fe0f}".as_bytes()), COLUMNS + 1);
         assert_eq!(line.0.len(), COLUMNS + 1);
     }
 }
