@@ -138,8 +138,8 @@ $(call parts_of,boot): boot-%: setup setup-boot
 ignored-kills: setup
 	$(STEP) $(CARGO_TEST) --tests -- --ignored --skip subprocess_ --skip radicle:: --skip phones:: --skip rack::
 
-ignored-rack:
-	$(STEP) $(CARGO_TEST) --test simulation -- --ignored
+ignored-rack: setup
+	$(STEP) $(CARGO_TEST) --tests -- --ignored rack::
 
 ignored-radicle: setup
 	$(STEP) $(CARGO_TEST) --test keeper -- --ignored radicle::
