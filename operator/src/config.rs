@@ -18,6 +18,9 @@ const DEFAULT_PATH: &str = "/etc/hatrack/operator.toml";
 /// Path of the kubeconfig outside a pod, unless the configuration names another.
 const DEFAULT_KUBECONFIG: &str = "/etc/hatrack/operator.kubeconfig";
 
+/// Name of the leader's Lease, unless the configuration names another.
+pub const DEFAULT_LEASE: &str = "hatrack.operator";
+
 const LISTEN_PORT: u16 = 9471;
 
 /// An invalid configuration.
@@ -126,6 +129,8 @@ pub struct Leader {
     /// Name of this operator in the Lease. Default: the host name.
     pub name: Option<String>,
     /// Name of the Lease in `society-system`. It must contain a dot, which names of machines do not.
+    /// With another name than the default, the leader keeps a copy under the default name, where the command line looks for it.
+    /// An operator that still uses the default name then gives way.
     pub lease: String,
     /// Interval at which the leader renews the Lease.
     pub period: Period,
@@ -139,7 +144,7 @@ impl Default for Leader {
     fn default() -> Self {
         Self {
             name: None,
-            lease: "hatrack.operator".to_owned(),
+            lease: DEFAULT_LEASE.to_owned(),
             period: Period::from_secs(2),
             deadline: Period::from_secs(10),
             duration: Period::from_secs(15),

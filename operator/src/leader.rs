@@ -4,6 +4,8 @@
 //! measures that on its own monotonic clock. A leader stops acting `deadline` after it sent its last successful renewal, which is earlier than
 //! any takeover. Writes of the Lease carry its `resourceVersion`, so only one operator can take it.
 
+mod mirror;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,6 +22,7 @@ use kube::api::PostParams;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
+pub use self::mirror::LeaseMirror;
 use crate::api_error::{ApiError, Reason, with_timeout};
 use crate::config;
 
@@ -221,19 +224,29 @@ impl LeaseRelease {
         if self.status.send_replace(LeaderStatus::default()).until.is_none() {
             return;
         }
-        if let Err(failure) = self.clear_holder().await {
+        if let Err(failure) = self.clear_holders().await {
             tracing::debug!(error = %chain(&failure), "failed to release the leader's Lease");
         }
     }
 
-    async fn clear_holder(&self) -> Result<(), ApiError> {
-        let lease = read(&self.leases, &self.name, self.timeout).await?;
+    /// The copy of the [`LeaseMirror`] comes last, because the next leader does not wait for it.
+    async fn clear_holders(&self) -> Result<(), ApiError> {
+        self.clear_holder(&self.name).await?;
+
+        if self.name != config::DEFAULT_LEASE {
+            self.clear_holder(config::DEFAULT_LEASE).await?;
+        }
+        Ok(())
+    }
+
+    async fn clear_holder(&self, name: &str) -> Result<(), ApiError> {
+        let lease = read(&self.leases, name, self.timeout).await?;
         let Some(mut lease) = lease.filter(|lease| holder(lease) == Some(self.identity.as_str())) else {
             return Ok(());
         };
         lease.spec.get_or_insert_default().holder_identity = None;
         let params = PostParams::default();
-        with_timeout(self.timeout, self.leases.replace(&self.name, &params, &lease)).await.map(drop)
+        with_timeout(self.timeout, self.leases.replace(name, &params, &lease)).await.map(drop)
     }
 }
 

@@ -19,7 +19,7 @@ use crate::client::client;
 use crate::config::Config;
 use crate::context::Context;
 use crate::decide::{Backstop, Decider};
-use crate::leader::{Elector, LeaseRelease};
+use crate::leader::{Elector, LeaseMirror, LeaseRelease};
 use crate::metrics::Metrics;
 use crate::observe::{self, Cache};
 use crate::serve::Status;
@@ -126,6 +126,9 @@ fn start_leading(tasks: &mut JoinSet<()>, context: &Context) -> anyhow::Result<(
     tasks.spawn(members::Inspector::new(context).run());
     if let Some(writer) = mesh::ReportWriter::new(context) {
         tasks.spawn(writer.run());
+    }
+    if let Some(mirror) = LeaseMirror::new(context) {
+        tasks.spawn(mirror.run());
     }
     society::start(tasks, context);
     Ok(())

@@ -28,7 +28,7 @@ use crate::program::Setup;
 pub const MANIFESTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../k8s");
 
 /// Name of the leader's Lease.
-const LEADER: &str = "hatrack.operator";
+pub const LEADER: &str = "hatrack.operator";
 
 /// A policy without delays.
 const WITHOUT_DELAYS: &str = r#"{"throttles": {"cooldownSeconds": 0, "warmupSeconds": 0, "stickyAttributionSeconds": 0,
@@ -76,7 +76,8 @@ impl Cluster {
         self.plane.client_certificate("society:operator", &[], Duration::from_hours(1)).unwrap()
     }
 
-    async fn leases(&self) -> Api<Lease> {
+    /// The Leases of the leader and the nodes.
+    pub async fn leases(&self) -> Api<Lease> {
         Api::namespaced(self.plane.admin().await.unwrap(), SYSTEM_NAMESPACE)
     }
 

@@ -28,7 +28,7 @@ const LONG_LEASE: &str = "period = \"1s\"\ndeadline = \"9m\"\nduration = \"10m\"
 #[derive(Debug, Clone)]
 pub struct Setup {
     /// Keys of the table `[leader]`.
-    leader: &'static str,
+    leader: String,
     /// How long an object is skipped after a rejected write.
     pub set_aside: &'static str,
     /// How long a node is Ready without a renewal.
@@ -47,12 +47,28 @@ impl Setup {
 
     /// An operator that finds its access in the files of its pod.
     pub fn in_pod() -> Self {
-        Self { leader: LONG_LEASE, set_aside: "500ms", node_lease: "3s", api: String::new(), tables: String::new() }
+        Self {
+            leader: LONG_LEASE.to_owned(),
+            set_aside: "500ms",
+            node_lease: "3s",
+            api: String::new(),
+            tables: String::new(),
+        }
     }
 
     /// The same with a lease that ends soon, for tests of a takeover. A busy host may silence it at any time.
     pub fn with_short_lease(self) -> Self {
-        Self { leader: SHORT_LEASE, ..self }
+        Self { leader: SHORT_LEASE.to_owned(), ..self }
+    }
+
+    /// The same with a lease that is not renewed while a test runs.
+    pub fn with_rare_renewals(self) -> Self {
+        Self { leader: "period = \"1h\"\ndeadline = \"2h\"\nduration = \"3h\"\n".to_owned(), ..self }
+    }
+
+    /// The same with another name for the leader's Lease.
+    pub fn with_lease_named(self, name: &str) -> Self {
+        Self { leader: format!("{}lease = \"{name}\"\n", self.leader), ..self }
     }
 
     /// The command that starts the operator.

@@ -6,6 +6,7 @@ use hatrack_api::HatBinding;
 use hatrack_api::access::hat_role_name;
 use hatrack_api::hat_binding::Phase;
 use hatrack_testbed::{FaultProxy, Program, soon, timed, unique};
+use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::rbac::v1::RoleBinding;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt};
@@ -13,7 +14,7 @@ use nix::sys::signal::Signal;
 use serde_json::json;
 use tokio::time::{Duration, sleep};
 
-use crate::cluster::{Bench, Cluster, breakable, gone, held, phase_of};
+use crate::cluster::{Bench, Cluster, LEADER, breakable, gone, held, phase_of, since, until};
 use crate::machine::{Machine, gpu};
 use crate::program::Setup;
 
@@ -93,6 +94,33 @@ async fn paused_leader_overwrites_nothing_when_it_continues() {
     for binding in &bindings {
         assert_eq!(bench.reasons(binding).await, ["Admitted"]);
     }
+}
+
+#[tokio::test]
+async fn leader_with_a_renamed_lease_is_found_under_the_default_name() {
+    const RENAMED: &str = "hatrack.other";
+    let holder = |lease: &Lease| lease.spec.clone().unwrap().holder_identity;
+    let renewal = |lease: &Lease| lease.spec.clone().unwrap().renew_time;
+    // A late write of the copy would keep the operator of the next test from leading.
+    let cluster = Cluster::new().await;
+    let leases = cluster.leases().await;
+    let start = |setup: Setup| setup.start(cluster.plane.folder());
+
+    // It writes the copy only once, so no write is under way when it stops.
+    let first = start(cluster.operator().with_rare_renewals().with_lease_named(RENAMED));
+    let copy = until(&leases, LEADER, |lease| holder(lease).is_some()).await;
+    assert_eq!(holder(&copy), holder(&leases.get(RENAMED).await.unwrap()));
+    assert!(first.stop().await.success());
+    assert_eq!(holder(&cluster.leader().await), None);
+
+    let with_default_name = start(cluster.operator());
+    leads(&with_default_name).await;
+    let _last = start(cluster.operator().with_lease_named(RENAMED));
+    with_default_name.says("another operator leads").await;
+
+    let copy = cluster.leader().await;
+    assert_eq!(holder(&copy), holder(&leases.get(RENAMED).await.unwrap()));
+    since(&leases, &copy, |lease| renewal(lease) != renewal(&copy)).await;
 }
 
 async fn all_active(bench: &Bench, bindings: &[HatBinding]) {
