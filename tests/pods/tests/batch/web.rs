@@ -12,6 +12,9 @@ const MARKUP: &str = "</pre><img src=x onerror=alert(1)>";
 
 /// A running `hatrack web` of a user, and its address.
 async fn serve(lab: &Lab, user: &str) -> (Program, String) {
+    // An earlier test may have left the address of its server.
+    lab.expect(user, &format!("rm -f ../{user}.url"), 0, &[]);
+
     let web = Program::start(&mut lab.shell(user, &format!("exec hatrack web >../{user}.url")));
     let url = lab.until(user, &format!("cat ../{user}.url"), |text| text.starts_with("http")).await;
 
