@@ -9,7 +9,7 @@
 use std::collections::BTreeSet;
 
 use hatrack_api::person::MANAGED_BY;
-use hatrack_api::{GROUP, access, build, run};
+use hatrack_api::{GROUP, LEADER_LEASE, access, build, run};
 use hatrack_store::names;
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding, PolicyRule, Role, RoleBinding, RoleRef, Subject};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -24,9 +24,6 @@ const RBAC: &str = "rbac.authorization.k8s.io";
 
 /// `why` and `plan` run the scheduler, which needs all of these from all namespaces.
 const READABLE: [&str; 5] = ["clusternodes", "hatbindings", "hatpolicies", "hats", "hatswaps"];
-
-/// The Lease from which `doctor` learns whether an operator keeps their status current.
-pub const LEADER: &str = "hatrack.operator";
 
 /// Longest name in a certificate.
 pub const MAX_PLAIN_NAME: usize = 64;
@@ -109,7 +106,7 @@ impl Permissions {
 
         let leader = PolicyRule {
             api_groups: Some(vec!["coordination.k8s.io".to_owned()]),
-            resource_names: Some(vec![LEADER.to_owned()]),
+            resource_names: Some(vec![LEADER_LEASE.to_owned()]),
             ..rule(&["leases"], &["get", "list"])
         };
         let mut rules = vec![rule(&READABLE, &["get", "list", "watch"]), leader];

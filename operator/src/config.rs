@@ -4,6 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 
+use hatrack_api::LEADER_LEASE;
 use hatrack_api::cluster_node::{check_name, is_label};
 use hatrack_api::enrollment::MIN_LIFETIME;
 use hatrack_hats::Periods;
@@ -17,9 +18,6 @@ const DEFAULT_PATH: &str = "/etc/hatrack/operator.toml";
 
 /// Path of the kubeconfig outside a pod, unless the configuration names another.
 const DEFAULT_KUBECONFIG: &str = "/etc/hatrack/operator.kubeconfig";
-
-/// Name of the leader's Lease, unless the configuration names another.
-pub const DEFAULT_LEASE: &str = "hatrack.operator";
 
 const LISTEN_PORT: u16 = 9471;
 
@@ -144,7 +142,7 @@ impl Default for Leader {
     fn default() -> Self {
         Self {
             name: None,
-            lease: DEFAULT_LEASE.to_owned(),
+            lease: LEADER_LEASE.to_owned(),
             period: Period::from_secs(2),
             deadline: Period::from_secs(10),
             duration: Period::from_secs(15),

@@ -9,7 +9,7 @@ mod mirror;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hatrack_api::SYSTEM_NAMESPACE;
+use hatrack_api::{LEADER_LEASE, SYSTEM_NAMESPACE};
 use hatrack_client::Decoded;
 use hatrack_service::backoff::jittered;
 use hatrack_service::clock::since_boot;
@@ -233,8 +233,8 @@ impl LeaseRelease {
     async fn clear_holders(&self) -> Result<(), ApiError> {
         self.clear_holder(&self.name).await?;
 
-        if self.name != config::DEFAULT_LEASE {
-            self.clear_holder(config::DEFAULT_LEASE).await?;
+        if self.name != LEADER_LEASE {
+            self.clear_holder(LEADER_LEASE).await?;
         }
         Ok(())
     }

@@ -55,6 +55,9 @@ pub const VERSION: &str = "v1alpha1";
 /// Namespace of Leases and HatSwaps.
 pub const SYSTEM_NAMESPACE: &str = "society-system";
 
+/// Name of the Lease in [`SYSTEM_NAMESPACE`] that shows which operator leads, and so whether one runs.
+pub const LEADER_LEASE: &str = "hatrack.operator";
+
 /// Label of a ClusterNode with its class.
 pub const CLASS_LABEL: &str = "society.zeta.io/class";
 

@@ -3,7 +3,7 @@
 //! The command line tells from that Lease whether an operator runs. It does not know the operator's configuration, and the roles of people
 //! let them read no other Lease.
 
-use hatrack_api::SYSTEM_NAMESPACE;
+use hatrack_api::{LEADER_LEASE, SYSTEM_NAMESPACE};
 use hatrack_service::backoff::jittered;
 use hatrack_service::log::FailureLog;
 use jiff::Timestamp;
@@ -16,7 +16,6 @@ use tokio::time::sleep;
 use super::seconds;
 use crate::api_error::{ApiError, with_timeout};
 use crate::client::apply;
-use crate::config::DEFAULT_LEASE;
 use crate::context::Context;
 
 const FIELD_MANAGER: &str = "hatrack-operator-mirror";
@@ -29,7 +28,7 @@ pub struct LeaseMirror {
 impl LeaseMirror {
     /// `None` if the election itself uses that Lease.
     pub fn new(context: &Context) -> Option<Self> {
-        (context.config.leader.lease != DEFAULT_LEASE).then(|| Self { context: context.clone() })
+        (context.config.leader.lease != LEADER_LEASE).then(|| Self { context: context.clone() })
     }
 
     /// Runs forever.
@@ -55,11 +54,11 @@ impl LeaseMirror {
             renew_time: Some(MicroTime(Timestamp::now())),
             ..LeaseSpec::default()
         };
-        let metadata = ObjectMeta { name: Some(DEFAULT_LEASE.to_owned()), ..ObjectMeta::default() };
+        let metadata = ObjectMeta { name: Some(LEADER_LEASE.to_owned()), ..ObjectMeta::default() };
         let copy = Patch::Apply(Lease { metadata, spec: Some(spec) });
 
         let leases = Api::<Lease>::namespaced(client.clone(), SYSTEM_NAMESPACE);
         let timeout = config.api.request_timeout.get().min(config.leader.deadline.get());
-        with_timeout(timeout, leases.patch_metadata(DEFAULT_LEASE, &apply(FIELD_MANAGER), &copy)).await.map(drop)
+        with_timeout(timeout, leases.patch_metadata(LEADER_LEASE, &apply(FIELD_MANAGER), &copy)).await.map(drop)
     }
 }

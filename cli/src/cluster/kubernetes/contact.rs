@@ -1,13 +1,12 @@
 //! Small questions that a program which watches the cluster asks again and again.
 
-use hatrack_api::{HatPolicy, SYSTEM_NAMESPACE, hat_policy};
+use hatrack_api::{HatPolicy, LEADER_LEASE, SYSTEM_NAMESPACE, hat_policy};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::Api;
 
 use super::{Error, Kubernetes, failed};
 use crate::clock;
-use crate::people::LEADER;
 
 /// An operator that leads renews its Lease many times within this.
 const SILENCE: SignedDuration = SignedDuration::from_mins(1);
@@ -22,7 +21,7 @@ impl Kubernetes {
 
     /// When the leading operator has last renewed its Lease, by its own clock. `None` if none leads.
     pub async fn leader_renewed_at(&self) -> Result<Option<Timestamp>, Error> {
-        let found = Api::<Lease>::namespaced(self.client.clone(), SYSTEM_NAMESPACE).get_opt(LEADER).await;
+        let found = Api::<Lease>::namespaced(self.client.clone(), SYSTEM_NAMESPACE).get_opt(LEADER_LEASE).await;
         let lease = found.map_err(failed("read the Lease of the operator"))?.and_then(|lease| lease.spec);
 
         let held = lease.filter(|lease| lease.holder_identity.as_ref().is_some_and(|holder| !holder.is_empty()));

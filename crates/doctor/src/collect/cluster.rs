@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use futures::future::join_all;
 use hatrack_api::build::{self, Status};
-use hatrack_api::{SYSTEM_NAMESPACE, run};
+use hatrack_api::{LEADER_LEASE, SYSTEM_NAMESPACE, run};
 use hatrack_checks::facts::{Access, Answer, Cluster, Objects};
 use hatrack_checks::{Gap, Known, not_applicable, unknown};
 use http::Method;
@@ -42,7 +42,7 @@ async fn read_once(api: &Api, namespace: &str) -> Cluster {
             async { api.get(&format!("{SOCIETY}/clusternodes")).await },
             api.list("/api/v1/nodes"),
             list(format!(
-                "/apis/coordination.k8s.io/v1/namespaces/{SYSTEM_NAMESPACE}/leases?fieldSelector=metadata.name%3Dhatrack.operator"
+                "/apis/coordination.k8s.io/v1/namespaces/{SYSTEM_NAMESPACE}/leases?fieldSelector=metadata.name%3D{LEADER_LEASE}"
             )),
             registry(api),
         )
