@@ -43,7 +43,12 @@ pub fn apply(field_manager: &str) -> PatchParams {
 /// A JSON patch that sets each field as a whole, by its JSON pointer, whether or not it exists.
 pub fn replacing<'a>(fields: impl IntoIterator<Item = &'a (&'a str, Value)>) -> Result<Patch<()>, ApiError> {
     let operations = fields.into_iter().map(|(path, value)| json!({"op": "add", "path": path, "value": value}));
-    serde_json::from_value(operations.collect()).map(Patch::Json).map_err(|error| ApiError::Unbuildable(error.into()))
+    json_patch(operations.collect())
+}
+
+/// A JSON patch from the array of its operations.
+pub fn json_patch(operations: Value) -> Result<Patch<()>, ApiError> {
+    serde_json::from_value(operations).map(Patch::Json).map_err(|error| ApiError::Unbuildable(error.into()))
 }
 
 #[derive(Clone)]

@@ -128,7 +128,7 @@ pub struct Leader {
     pub name: Option<String>,
     /// Name of the Lease in `society-system`. It must contain a dot, which names of machines do not.
     /// With another name than the default, the leader keeps a copy under the default name, where the command line looks for it.
-    /// An operator that still uses the default name then gives way.
+    /// Only operators with the same name here take part in one election, so stop them all before you change it.
     pub lease: String,
     /// Interval at which the leader renews the Lease.
     pub period: Period,

@@ -2,7 +2,7 @@
 //!
 //! The operator that renews the Lease leads. Another one takes over when it has not seen a renewal for the duration of the Lease. Each operator
 //! measures that on its own monotonic clock. A leader stops acting `deadline` after it sent its last successful renewal, which is earlier than
-//! any takeover. Writes of the Lease carry its `resourceVersion`, so only one operator can take it.
+//! any takeover. Updates of the Lease carry its `resourceVersion`, so only one operator can take it.
 
 mod mirror;
 
@@ -18,12 +18,14 @@ use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta};
 use kube::Api;
-use kube::api::PostParams;
+use kube::api::{PatchParams, PostParams};
+use serde_json::json;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 pub use self::mirror::LeaseMirror;
 use crate::api_error::{ApiError, Reason, with_timeout};
+use crate::client::json_patch;
 use crate::config;
 
 /// Who leads.
@@ -224,29 +226,23 @@ impl LeaseRelease {
         if self.status.send_replace(LeaderStatus::default()).until.is_none() {
             return;
         }
-        if let Err(failure) = self.clear_holders().await {
-            tracing::debug!(error = %chain(&failure), "failed to release the leader's Lease");
+
+        // The copy of the `LeaseMirror` comes last, because the election does not depend on it.
+        let copy = (self.name != LEADER_LEASE).then_some(LEADER_LEASE);
+        for lease in std::iter::once(self.name.as_str()).chain(copy) {
+            if let Err(failure) = self.clear_holder(lease).await {
+                tracing::debug!(lease, error = %chain(&failure), "failed to release a Lease");
+            }
         }
     }
 
-    /// The copy of the [`LeaseMirror`] comes last, because the next leader does not wait for it.
-    async fn clear_holders(&self) -> Result<(), ApiError> {
-        self.clear_holder(&self.name).await?;
-
-        if self.name != LEADER_LEASE {
-            self.clear_holder(LEADER_LEASE).await?;
-        }
-        Ok(())
-    }
-
+    /// Fails if another operator holds the Lease. Unlike an update, the patch does not conflict with a renewal that is still under way.
     async fn clear_holder(&self, name: &str) -> Result<(), ApiError> {
-        let lease = read(&self.leases, name, self.timeout).await?;
-        let Some(mut lease) = lease.filter(|lease| holder(lease) == Some(self.identity.as_str())) else {
-            return Ok(());
-        };
-        lease.spec.get_or_insert_default().holder_identity = None;
-        let params = PostParams::default();
-        with_timeout(self.timeout, self.leases.replace(name, &params, &lease)).await.map(drop)
+        let path = "/spec/holderIdentity";
+        let operations = json!([{"op": "test", "path": path, "value": self.identity}, {"op": "remove", "path": path}]);
+        let patch = json_patch(operations)?;
+
+        with_timeout(self.timeout, self.leases.patch_metadata(name, &PatchParams::default(), &patch)).await.map(drop)
     }
 }
 

@@ -48,6 +48,11 @@ impl LeaseMirror {
 
     async fn renew(&self) -> Result<(), ApiError> {
         let Context { client, config, leadership, .. } = &self.context;
+        // After a pause of the process, this task may wake before the one that ends it.
+        if !leadership.is_leader() {
+            return Ok(());
+        }
+
         let spec = LeaseSpec {
             holder_identity: leadership.status().holder,
             lease_duration_seconds: Some(seconds(config.leader.duration.get())),

@@ -5,10 +5,11 @@ use std::collections::BTreeSet;
 use hatrack_api::HatBinding;
 use hatrack_api::access::hat_role_name;
 use hatrack_api::hat_binding::Phase;
-use hatrack_testbed::{FaultProxy, Program, soon, timed, unique};
+use hatrack_testbed::{FaultProxy, Matcher, Program, Response, soon, timed, unique};
+use http::StatusCode;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::rbac::v1::RoleBinding;
-use kube::api::ListParams;
+use kube::api::{ListParams, Patch, PatchParams};
 use kube::{Api, ResourceExt};
 use nix::sys::signal::Signal;
 use serde_json::json;
@@ -23,6 +24,12 @@ const MANY: usize = 30;
 
 const LEADS: &str = "hatrack_operator_leads";
 const RECORDS: &str = "hatrack_operator_actions_total{action=\"record\",outcome=\"done\"}";
+
+const RENAMED: &str = "hatrack.other";
+
+fn holder(lease: &Lease) -> Option<String> {
+    lease.spec.clone().unwrap().holder_identity
+}
 
 async fn leads(operator: &Program) {
     operator.reaches(LEADS, 1.0).await;
@@ -98,8 +105,6 @@ async fn paused_leader_overwrites_nothing_when_it_continues() {
 
 #[tokio::test]
 async fn leader_with_a_renamed_lease_is_found_under_the_default_name() {
-    const RENAMED: &str = "hatrack.other";
-    let holder = |lease: &Lease| lease.spec.clone().unwrap().holder_identity;
     let renewal = |lease: &Lease| lease.spec.clone().unwrap().renew_time;
     // A late write of the copy would keep the operator of the next test from leading.
     let cluster = Cluster::new().await;
@@ -111,6 +116,7 @@ async fn leader_with_a_renamed_lease_is_found_under_the_default_name() {
     let copy = until(&leases, LEADER, |lease| holder(lease).is_some()).await;
     assert_eq!(holder(&copy), holder(&leases.get(RENAMED).await.unwrap()));
     assert!(first.stop().await.success());
+    assert_eq!(holder(&leases.get(RENAMED).await.unwrap()), None);
     assert_eq!(holder(&cluster.leader().await), None);
 
     let with_default_name = start(cluster.operator());
@@ -121,6 +127,36 @@ async fn leader_with_a_renamed_lease_is_found_under_the_default_name() {
     let copy = cluster.leader().await;
     assert_eq!(holder(&copy), holder(&leases.get(RENAMED).await.unwrap()));
     since(&leases, &copy, |lease| renewal(lease) != renewal(&copy)).await;
+}
+
+#[tokio::test]
+async fn copy_is_released_although_the_renamed_lease_is_not() {
+    let cluster = breakable().await;
+    let leases = cluster.leases().await;
+    let proxy = FaultProxy::start(&cluster.plane, &cluster.identity()).unwrap();
+    let setup = Setup::new(&cluster.kubeconfig(proxy.url())).with_rare_renewals().with_lease_named(RENAMED);
+    let operator = setup.start(cluster.plane.folder());
+    let copy = until(&leases, LEADER, |lease| holder(lease).is_some()).await;
+
+    let failure = Response::failure(StatusCode::INTERNAL_SERVER_ERROR, "Fault", "of the test");
+    proxy.answer(Matcher::path(RENAMED), failure, usize::MAX);
+    assert!(operator.stop().await.success());
+
+    assert_eq!(holder(&leases.get(RENAMED).await.unwrap()), holder(&copy));
+    assert_eq!(holder(&cluster.leader().await), None);
+}
+
+#[tokio::test]
+async fn stopped_leader_leaves_the_lease_of_its_successor_alone() {
+    let cluster = breakable().await;
+    let operator = cluster.operator().with_rare_renewals().start(cluster.plane.folder());
+    leads(&operator).await;
+
+    let takeover = Patch::Merge(json!({"spec": {"holderIdentity": "successor"}}));
+    cluster.leases().await.patch(LEADER, &PatchParams::default(), &takeover).await.unwrap();
+    assert!(operator.stop().await.success());
+
+    assert_eq!(holder(&cluster.leader().await).as_deref(), Some("successor"));
 }
 
 async fn all_active(bench: &Bench, bindings: &[HatBinding]) {
