@@ -127,8 +127,8 @@ pub struct Leader {
     /// Name of this operator in the Lease. Default: the host name.
     pub name: Option<String>,
     /// Name of the Lease in `society-system`. It must contain a dot, which names of machines do not.
-    /// With another name than the default, the leader keeps a copy under the default name, where the command line looks for it.
-    /// Only operators with the same name here take part in one election, so stop them all before you change it.
+    /// With another name than the default, an operator leads only while it holds both this Lease and that of the default name.
+    /// So operators with different names here do not lead together, and the command line can tell whether one runs.
     pub lease: String,
     /// Interval at which the leader renews the Lease.
     pub period: Period,

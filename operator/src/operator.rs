@@ -19,7 +19,7 @@ use crate::client::client;
 use crate::config::Config;
 use crate::context::Context;
 use crate::decide::{Backstop, Decider};
-use crate::leader::{Elector, LeaseMirror, LeaseRelease};
+use crate::leader::{Elector, LeaseRelease};
 use crate::metrics::Metrics;
 use crate::observe::{self, Cache};
 use crate::serve::Status;
@@ -87,7 +87,7 @@ async fn run_until_stopped(config: Config) -> anyhow::Result<ExitCode> {
 fn start(tasks: &mut JoinSet<()>, config: Config, listener: TcpListener) -> (Context, LeaseRelease) {
     let metrics = Arc::new(Metrics::new());
     let client = client(&config.api, metrics.requests.clone());
-    let elector = Elector::new(&config, client.clone());
+    let elector = Elector::new(&config, &client);
     let canary = Canary::new(&config, client.clone());
     let context = Context {
         cache: Cache::new(config.periods()),
@@ -126,9 +126,6 @@ fn start_leading(tasks: &mut JoinSet<()>, context: &Context) -> anyhow::Result<(
     tasks.spawn(members::Inspector::new(context).run());
     if let Some(writer) = mesh::ReportWriter::new(context) {
         tasks.spawn(writer.run());
-    }
-    if let Some(mirror) = LeaseMirror::new(context) {
-        tasks.spawn(mirror.run());
     }
     society::start(tasks, context);
     Ok(())

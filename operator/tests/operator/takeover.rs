@@ -6,16 +6,16 @@ use hatrack_api::HatBinding;
 use hatrack_api::access::hat_role_name;
 use hatrack_api::hat_binding::Phase;
 use hatrack_testbed::{FaultProxy, Matcher, Program, Response, soon, timed, unique};
-use http::StatusCode;
+use http::{Method, StatusCode};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::rbac::v1::RoleBinding;
-use kube::api::{ListParams, Patch, PatchParams};
+use kube::api::{ListParams, Patch, PatchParams, PostParams};
 use kube::{Api, ResourceExt};
 use nix::sys::signal::Signal;
 use serde_json::json;
 use tokio::time::{Duration, sleep};
 
-use crate::cluster::{Bench, Cluster, LEADER, breakable, gone, held, phase_of, since, until};
+use crate::cluster::{Bench, Cluster, LEADER, breakable, gone, held, phase_of, since};
 use crate::machine::{Machine, gpu};
 use crate::program::Setup;
 
@@ -24,8 +24,6 @@ const MANY: usize = 30;
 
 const LEADS: &str = "hatrack_operator_leads";
 const RECORDS: &str = "hatrack_operator_actions_total{action=\"record\",outcome=\"done\"}";
-
-const RENAMED: &str = "hatrack.other";
 
 fn holder(lease: &Lease) -> Option<String> {
     lease.spec.clone().unwrap().holder_identity
@@ -104,45 +102,85 @@ async fn paused_leader_overwrites_nothing_when_it_continues() {
 }
 
 #[tokio::test]
-async fn leader_with_a_renamed_lease_is_found_under_the_default_name() {
-    let renewal = |lease: &Lease| lease.spec.clone().unwrap().renew_time;
-    // A late write of the copy would keep the operator of the next test from leading.
-    let cluster = Cluster::new().await;
+async fn operators_with_different_lease_names_lead_one_after_another() {
+    let cluster = breakable().await;
     let leases = cluster.leases().await;
-    let start = |setup: Setup| setup.start(cluster.plane.folder());
 
-    // It writes the copy only once, so no write is under way when it stops.
-    let first = start(cluster.operator().with_rare_renewals().with_lease_named(RENAMED));
-    let copy = until(&leases, LEADER, |lease| holder(lease).is_some()).await;
-    assert_eq!(holder(&copy), holder(&leases.get(RENAMED).await.unwrap()));
-    assert!(first.stop().await.success());
-    assert_eq!(holder(&leases.get(RENAMED).await.unwrap()), None);
-    assert_eq!(holder(&cluster.leader().await), None);
+    for (old_name, new_name) in [(LEADER, "site.one"), ("site.one", "site.two"), ("site.two", LEADER)] {
+        let first = cluster.operator().with_rare_renewals().with_lease_named(old_name).start(cluster.plane.folder());
+        leads(&first).await;
+        let (second, _proxy) = follower_with_lease(&cluster, new_name).await;
+        assert_eq!(holder(&cluster.leader().await), holder(&leases.get(old_name).await.unwrap()));
 
-    let with_default_name = start(cluster.operator());
-    leads(&with_default_name).await;
-    let _last = start(cluster.operator().with_lease_named(RENAMED));
-    with_default_name.says("another operator leads").await;
+        assert!(first.stop().await.success());
+        leads(&second).await;
+        let taken = cluster.leader().await;
+        assert_eq!(holder(&taken), holder(&leases.get(new_name).await.unwrap()));
+        since(&leases, &taken, |renewed| renewed.spec != taken.spec).await;
 
-    let copy = cluster.leader().await;
-    assert_eq!(holder(&copy), holder(&leases.get(RENAMED).await.unwrap()));
-    since(&leases, &copy, |lease| renewal(lease) != renewal(&copy)).await;
+        assert!(second.stop().await.success());
+        for name in [LEADER, old_name, new_name] {
+            assert_eq!(holder(&leases.get(name).await.unwrap()), None, "{name}");
+        }
+    }
+}
+
+/// Starts an operator, and checks that it does not lead after a whole round of the election.
+async fn follower_with_lease(cluster: &Cluster, name: &str) -> (Program, FaultProxy) {
+    let proxy = FaultProxy::start(&cluster.plane, &cluster.identity()).unwrap();
+    let operator = Setup::new(&cluster.kubeconfig(proxy.url())).with_lease_named(name).start(cluster.plane.folder());
+    operator.ready().await;
+
+    soon("two rounds of the election", proxy.answered(&Matcher::new(Method::GET, LEADER), 2)).await;
+    assert!(operator.metric(LEADS).await < 1.0, "{name}");
+    (operator, proxy)
 }
 
 #[tokio::test]
-async fn copy_is_released_although_the_renamed_lease_is_not() {
+async fn operator_waits_for_an_earlier_release_that_holds_only_the_renamed_lease() {
+    const RENAMED: &str = "site.earlier";
+    let cluster = breakable().await;
+    let leases = cluster.leases().await;
+    let held =
+        json!({"metadata": {"name": RENAMED}, "spec": {"holderIdentity": "earlier", "leaseDurationSeconds": 3600}});
+    leases.create(&PostParams::default(), &serde_json::from_value(held).unwrap()).await.unwrap();
+
+    let (operator, _proxy) = follower_with_lease(&cluster, RENAMED).await;
+    assert_eq!(leases.get_opt(LEADER).await.unwrap(), None);
+
+    let release = Patch::Merge(json!({"spec": {"holderIdentity": null}}));
+    leases.patch(RENAMED, &PatchParams::default(), &release).await.unwrap();
+    leads(&operator).await;
+    assert!(operator.stop().await.success());
+}
+
+#[tokio::test]
+async fn killed_leader_with_another_lease_name_is_replaced() {
+    let cluster = breakable().await;
+    let start = |name: &str| cluster.operator().with_short_lease().with_lease_named(name).start(cluster.plane.folder());
+
+    for name in ["killed.one", "killed.one", "killed.two"] {
+        let operator = start(name);
+        leads(&operator).await;
+        operator.signal(Signal::SIGKILL);
+    }
+}
+
+#[tokio::test]
+async fn default_lease_is_released_although_the_renamed_one_is_not() {
+    const RENAMED: &str = "site.failing";
     let cluster = breakable().await;
     let leases = cluster.leases().await;
     let proxy = FaultProxy::start(&cluster.plane, &cluster.identity()).unwrap();
     let setup = Setup::new(&cluster.kubeconfig(proxy.url())).with_rare_renewals().with_lease_named(RENAMED);
     let operator = setup.start(cluster.plane.folder());
-    let copy = until(&leases, LEADER, |lease| holder(lease).is_some()).await;
+    leads(&operator).await;
 
     let failure = Response::failure(StatusCode::INTERNAL_SERVER_ERROR, "Fault", "of the test");
     proxy.answer(Matcher::path(RENAMED), failure, usize::MAX);
     assert!(operator.stop().await.success());
 
-    assert_eq!(holder(&leases.get(RENAMED).await.unwrap()), holder(&copy));
+    assert!(holder(&leases.get(RENAMED).await.unwrap()).is_some());
     assert_eq!(holder(&cluster.leader().await), None);
 }
 
