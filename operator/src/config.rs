@@ -29,6 +29,8 @@ pub enum ConfigError {
     /// A machine of that name would hold the Lease.
     #[error("leader.lease must contain a dot, unlike the names of machines: `{0}`")]
     LeaseOfANode(String),
+    #[error("leader.lease is not a name that Kubernetes accepts: `{0}`")]
+    LeaseName(String),
     /// A leader would act after its Lease has expired, or stop before it can renew it.
     #[error(
         "leader.period ({period}) must be shorter than leader.deadline ({deadline}), and leader.deadline shorter than leader.duration ({duration})"
@@ -51,6 +53,7 @@ impl ConfigError {
             }
             Self::File(FileError::Parse { .. }) => "correct that line, then run `hatrack-operator check FILE`",
             Self::LeaseOfANode(_) => "add a dot to leader.lease, or remove it to use the default",
+            Self::LeaseName(_) => "use at most 253 lower-case letters, digits, `-` and `.`, as in `site.operator-1`",
             Self::Leader { .. } => {
                 "correct leader.period, leader.deadline and leader.duration, or remove them to use the defaults"
             }
@@ -309,6 +312,9 @@ impl Config {
         if check_name(&self.leader.lease).is_ok() {
             return Err(ConfigError::LeaseOfANode(self.leader.lease));
         }
+        if !is_subdomain(&self.leader.lease) {
+            return Err(ConfigError::LeaseName(self.leader.lease));
+        }
         let Leader { period, deadline, duration, .. } = self.leader;
         if period >= deadline || deadline >= duration {
             return Err(ConfigError::Leader { period, deadline, duration });
@@ -351,6 +357,15 @@ impl Api {
     }
 }
 
+/// Whether a text is a DNS subdomain as Kubernetes checks it, which does not limit the length of a part.
+fn is_subdomain(text: &str) -> bool {
+    const MAX_LENGTH: usize = 253;
+    let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
+    let is_part = |part: &str| !part.is_empty() && part.trim_matches('-') == part && part.bytes().all(is_allowed);
+
+    text.len() <= MAX_LENGTH && text.split('.').all(is_part)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -366,6 +381,19 @@ mod tests {
         {
             let error = parse(text).unwrap_err().to_string();
             assert!(error.contains("line") && error.contains("unknown field"), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_lease_name_that_kubernetes_refuses_is_refused() {
+        let complete = |name: &str| parse(&format!("[leader]\nlease = \"{name}\"")).unwrap().complete();
+        let longest = format!("a.{}", "b".repeat(251));
+
+        for name in ["site.operator-1", &longest] {
+            assert!(complete(name).is_ok(), "{name}");
+        }
+        for name in ["Site.leader", "site_x.leader", "a..b", ".", "", "a-.b", "a.-b", &format!("{longest}b")] {
+            assert!(matches!(complete(name), Err(ConfigError::LeaseName(_))), "{name}");
         }
     }
 
