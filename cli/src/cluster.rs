@@ -102,7 +102,7 @@ impl Cluster {
         Ok(snapshot)
     }
 
-    /// A warning for a user whose request waits while no operator leads. `None` also if the user may not find that out.
+    /// A warning that no operator leads. `None` also if the user may not find that out.
     pub async fn missing_operator(&self) -> Option<String> {
         let Self::Kubernetes(kubernetes) = self else { return None };
 

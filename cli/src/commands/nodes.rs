@@ -5,7 +5,7 @@ use kube::ResourceExt;
 
 use super::list;
 use super::watch::{self, WatchView};
-use crate::args::{Nodes, OutputOptions};
+use crate::args::{Format, Nodes, OutputOptions};
 use crate::clock;
 use crate::cluster::Cluster;
 use crate::exit::Exit;
@@ -13,6 +13,7 @@ use crate::hints::cluster_option;
 use crate::output::Printer;
 use crate::reading::{self, Answer, NotLive, Wish};
 use crate::view::last_known::LastKnown;
+use crate::view::nodes::Readiness;
 use crate::view::table::Table;
 use crate::view::{changes, nodes};
 
@@ -33,6 +34,16 @@ pub async fn run(options: &Nodes, printer: &Printer) -> anyhow::Result<Exit> {
     let is_empty = found.is_empty();
     found.retain(|node| options.selects(node));
     options.print_all(&mut found, printer)?;
+
+    // Only the operator notices that a node has fallen silent.
+    let is_table = matches!(options.output.output, Format::Table | Format::Wide);
+    if is_table
+        && found.iter().any(|node| Readiness::of(node) == Readiness::Ready)
+        && let Some(warning) = cluster.missing_operator().await
+    {
+        printer.note(&format!("`Ready` may be out of date, because {warning}"));
+    }
+
     list::report_ignored::<ClusterNode>(&cluster, printer)?;
     if is_empty {
         printer.hint(&match cluster.folder() {

@@ -304,8 +304,10 @@ async fn a_request_behind_a_hat_that_does_not_stop_is_told_so_and_led_to_the_cau
         let listed = run(&kubeconfig, "bindings").await;
         assert!(listed.stdout.contains("after a stop") && listed.stderr.contains(changes[0]), "{}", listed.stderr);
 
-        let node = run(&kubeconfig, "nodes gpu-1 -o wide").await.stdout;
-        assert!(node.contains("job.service hangs"), "{node}");
+        let node = run(&kubeconfig, "nodes gpu-1 -o wide").await;
+        assert!(node.stdout.contains("job.service hangs"), "{}", node.stdout);
+        assert!(node.stderr.contains("`Ready` may be out of date, because no operator is running"), "{}", node.stderr);
+        assert!(!run(&kubeconfig, "nodes -o json").await.stderr.contains("operator"));
     }
 }
 
