@@ -141,15 +141,16 @@ impl Elector {
     }
 
     /// Takes or renews the Leases in their order. Returns whether this operator holds them all.
+    ///
+    /// While it waits for one, it observes the next, so that the Leases of a dead leader expire together.
     async fn take_or_renew(&mut self) -> Result<bool, ApiError> {
         let mut holds_all = true;
 
         for lock in &mut self.locks {
             if holds_all {
                 holds_all = lock.take_or_renew().await?;
-            } else {
-                // The Leases of a dead leader then expire together, not one after the other.
-                lock.observe().await?;
+            } else if let Err(failure) = lock.observe().await {
+                tracing::debug!(error = %chain(&failure), "failed to read the leader's Lease");
             }
         }
         Ok(holds_all)
@@ -157,7 +158,7 @@ impl Elector {
 
     /// The operator for which this one waits, or this one if it leads.
     fn holder(&self) -> String {
-        self.locks.iter().find_map(LeaseLock::other_holder).unwrap_or(&self.identity).to_owned()
+        self.locks.iter().rev().find_map(LeaseLock::other_holder).unwrap_or(&self.identity).to_owned()
     }
 }
 
@@ -169,9 +170,11 @@ pub struct LeaseRelease {
 
 impl LeaseRelease {
     /// Call this when no task acts any more. If it fails, the others wait until the Lease expires.
-    pub async fn release(self) {
-        if self.status.send_replace(LeaderStatus::default()).until.is_none() {
-            return;
+    pub async fn release(mut self) {
+        let has_led = self.status.send_replace(LeaderStatus::default()).until.is_some();
+        if !has_led {
+            // It may hold the configured Lease while it waits for the last one.
+            self.locks.pop();
         }
 
         for lock in &self.locks {

@@ -155,6 +155,38 @@ async fn operator_waits_for_an_earlier_release_that_holds_only_the_renamed_lease
 }
 
 #[tokio::test]
+async fn stopped_follower_releases_its_renamed_lease() {
+    const RENAMED: &str = "site.waiting";
+    let cluster = breakable().await;
+    let leases = cluster.leases().await;
+    let leader = cluster.operator().with_rare_renewals().start(cluster.plane.folder());
+    leads(&leader).await;
+    let (follower, _proxy) = follower_with_lease(&cluster, RENAMED).await;
+    assert!(holder(&leases.get(RENAMED).await.unwrap()).is_some());
+
+    assert!(follower.stop().await.success());
+
+    assert_eq!(holder(&leases.get(RENAMED).await.unwrap()), None);
+    assert!(holder(&cluster.leader().await).is_some());
+}
+
+#[tokio::test]
+async fn leader_that_loses_its_renamed_lease_stops_although_the_other_is_unreadable() {
+    const RENAMED: &str = "site.lost";
+    let cluster = breakable().await;
+    let proxy = FaultProxy::start(&cluster.plane, &cluster.identity()).unwrap();
+    let operator = Setup::new(&cluster.kubeconfig(proxy.url())).with_lease_named(RENAMED).start(cluster.plane.folder());
+    leads(&operator).await;
+
+    let failure = Response::failure(StatusCode::INTERNAL_SERVER_ERROR, "Fault", "of the test");
+    proxy.answer(Matcher::path(LEADER), failure, usize::MAX);
+    let takeover = Patch::Merge(json!({"spec": {"holderIdentity": "earlier"}}));
+    cluster.leases().await.patch(RENAMED, &PatchParams::default(), &takeover).await.unwrap();
+
+    operator.says("another operator leads").await;
+}
+
+#[tokio::test]
 async fn killed_leader_with_another_lease_name_is_replaced() {
     let cluster = breakable().await;
     let start = |name: &str| cluster.operator().with_short_lease().with_lease_named(name).start(cluster.plane.folder());
