@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::process::Command;
 
-use super::{Cluster, Ended, command, root, run};
+use super::{Cluster, Ended, command, root, run, set_ready};
 
 /// A user with a cache, whose connection to the API server fails on command.
 pub struct Reader {
@@ -125,6 +125,21 @@ async fn every_list_has_a_last_known_state_and_no_decision_uses_it() {
         let failed = reader.run(line).await;
         assert_eq!((failed.code, failed.stdout.as_str()), (2, ""), "{line}");
     }
+}
+
+#[tokio::test]
+async fn nodes_asks_an_overloaded_server_only_once_whether_an_operator_runs() {
+    let cluster = Cluster::start().await;
+    let reader = Reader::of(&cluster.plane).await;
+    set_ready(&cluster, &reader.node, "True").await;
+    let lease = Matcher::path(hatrack_api::LEADER_LEASE);
+    reader.proxy.answer(lease.clone(), refusal(StatusCode::SERVICE_UNAVAILABLE), 3);
+
+    let listed = reader.run("nodes NODE").await;
+
+    assert_eq!(listed.code, 0);
+    assert!(!listed.stderr.contains("operator"), "{}", listed.stderr);
+    assert_eq!(reader.proxy.received(&lease, 0).await.len(), 1);
 }
 
 #[tokio::test]

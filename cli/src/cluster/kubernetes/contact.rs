@@ -30,7 +30,10 @@ impl Kubernetes {
 
     /// See [`Cluster::missing_operator`](crate::cluster::Cluster::missing_operator).
     pub async fn missing_operator(&self) -> Option<String> {
-        lack_of_leader(self.leader_renewed_at().await.ok()?, clock::now())
+        // The command has its answer already, and must not wait long for a warning.
+        let renewed = self.impatient().ok()?.leader_renewed_at().await.ok()?;
+
+        lack_of_leader(renewed, clock::now())
     }
 }
 
