@@ -118,7 +118,8 @@ impl Elector {
                     failures.log_end("writing the leader's Lease again");
                     let until = leads.then(|| sent + self.config.deadline.get());
                     let holder = Some(self.holder());
-                    if leads != led {
+                    let resumes = until.is_some_and(|until| since_boot() < until) && !self.leadership().is_leader();
+                    if leads != led || resumes {
                         tracing::info!(
                             holder,
                             "{}",

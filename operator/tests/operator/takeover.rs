@@ -102,6 +102,25 @@ async fn paused_leader_overwrites_nothing_when_it_continues() {
 }
 
 #[tokio::test]
+async fn only_operator_says_that_it_leads_again_after_an_outage() {
+    let cluster = breakable().await;
+    let proxy = FaultProxy::start(&cluster.plane, &cluster.identity()).unwrap();
+    let operator = Setup::new(&cluster.kubeconfig(proxy.url())).with_short_lease().start(cluster.plane.folder());
+    leads(&operator).await;
+
+    proxy.cut().await;
+    operator.says("this operator no longer leads").await;
+    proxy.restore().unwrap();
+
+    let said_again = async {
+        while operator.count("this operator leads") < 2 {
+            sleep(Duration::from_millis(50)).await;
+        }
+    };
+    soon("the operator says that it leads again", said_again).await;
+}
+
+#[tokio::test]
 async fn operators_with_different_lease_names_lead_one_after_another() {
     let cluster = breakable().await;
     let leases = cluster.leases().await;
