@@ -157,7 +157,7 @@ impl Elector {
         Ok(holds_all)
     }
 
-    /// The operator for which this one waits, or this one if it leads.
+    /// This operator if it leads. Otherwise the holder of the last Lease that another one holds.
     fn holder(&self) -> String {
         self.locks.iter().rev().find_map(LeaseLock::other_holder).unwrap_or(&self.identity).to_owned()
     }
