@@ -122,17 +122,29 @@ fn device(root: &Root, name: String) -> Result<Option<Device>, Unreadable> {
     let Some(events) = root.text(file("uevent"))? else { return Ok(None) };
     let Some(slot) = place::slot(root, &name)? else { return Ok(None) };
     let mut device = Device { slot, authorized: true, ..of_uevent(&events) };
-    if let Some(described) = root.bytes(file("descriptors"))?.as_deref().and_then(descriptors::parse) {
+
+    // Linux 6.1 adds this file after it has listed the device with its strings (`usb_bus_notify`).
+    let described = root.bytes(file("descriptors"))?.as_deref().and_then(descriptors::parse);
+    if let Some(described) = &described {
         (device.vendor, device.product, device.class) = (described.vendor, described.product, described.class);
-        if !device.is_hub() {
-            let string = |there: bool, name: &str| if there { root.text(file(name)) } else { Ok(None) };
-            device.serial = string(described.has_serial, "serial")?.filter(|text| !text.is_empty());
-            device.manufacturer = string(described.has_manufacturer, "manufacturer")?;
-            device.product_name = string(described.has_product_name, "product")?;
-            device.authorized = root.text(file("authorized"))?.is_none_or(|text| text != "0");
-        }
-        device.interfaces = interfaces(root, &name, &described)?;
+        device.interfaces = interfaces(root, &name, described)?;
     }
+
+    if !device.is_hub() {
+        let string = |name: &str, is_declared: fn(&Descriptors) -> bool| {
+            if described.as_ref().is_none_or(is_declared) { root.text(file(name)) } else { Ok(None) }
+        };
+        device.serial = string("serial", |described| described.has_serial)?.filter(|text| !text.is_empty());
+        device.manufacturer = string("manufacturer", |described| described.has_manufacturer)?;
+        device.product_name = string("product", |described| described.has_product_name)?;
+        device.authorized = root.text(file("authorized"))?.is_none_or(|text| text != "0");
+
+        // Without its serial number, it would be named after its slot for good. `device_del` removes `uevent` first.
+        if device.serial.is_none() && !root.exists(file("uevent"))? {
+            return Ok(None);
+        }
+    }
+
     device.sysfs_name = name;
     Ok(Some(device))
 }

@@ -56,7 +56,7 @@ fn is_unit_address(name: &str) -> bool {
 /// For a SuperSpeed device, the chain of ports on USB 2, if the kernel knows it (`port/peer`, kernel documentation
 /// `ABI/testing/sysfs-bus-usb`).
 fn usb2_ports(root: &Root, name: &str, bus: &str) -> Result<Option<String>, Unreadable> {
-    let Some(peer) = root.link_name(format!("{DEVICES}/{name}/port/peer"))? else { return Ok(None) };
+    let Some(peer) = peer(root, name)? else { return Ok(None) };
     let Some((hub, port)) = peer.split_once("-port") else { return Ok(None) };
     // The link exists in both directions. The bus with the lower number is USB 2, because xhci-hcd adds it first.
     let number = |bus: &str| bus.trim_start_matches("usb").split('-').next().and_then(|number| number.parse().ok());
@@ -65,6 +65,21 @@ fn usb2_ports(root: &Root, name: &str, bus: &str) -> Result<Option<String>, Unre
         Some(ports) => format!("{ports}.{port}"),
         None => port.to_owned(),
     }))
+}
+
+/// The name of the port on the other bus that shares a socket with the device's port.
+fn peer(root: &Root, name: &str) -> Result<Option<String>, Unreadable> {
+    if let Some(peer) = root.link_name(format!("{DEVICES}/{name}/port/peer"))? {
+        return Ok(Some(peer));
+    }
+
+    // The kernel announces a device before it links it to its port (`usb_new_device`). The hub has the port all along.
+    let port = match (name.rsplit_once('.'), name.split_once('-')) {
+        (Some((hub, number)), _) => format!("{hub}:1.0/{hub}-port{number}"),
+        (None, Some((bus, number))) => format!("{bus}-0:1.0/usb{bus}-port{number}"),
+        (None, None) => return Ok(None),
+    };
+    root.link_name(format!("{DEVICES}/{port}/peer"))
 }
 
 #[cfg(test)]
@@ -76,16 +91,17 @@ mod tests {
 
     use super::*;
 
-    /// A device at a root hub whose port has a peer on the other bus.
-    fn slot_of(name: &str, bus: &str, peer: Option<&str>) -> String {
+    /// The slot of a device whose port, in the folder `port`, may have a peer on the other bus.
+    fn slot_of(name: &str, bus: &str, port: &str, peer: Option<&str>) -> String {
         let folder = tempfile::tempdir().unwrap();
         let below = format!("devices/pci0000:00/0000:00:14.0/{bus}/{name}");
         let (devices, device) = (folder.path().join("sys/bus/usb/devices"), folder.path().join("sys").join(&below));
         fs::create_dir_all(&devices).unwrap();
-        fs::create_dir_all(device.join("port")).unwrap();
+        fs::create_dir_all(device).unwrap();
         symlink(format!("../../../{below}"), devices.join(name)).unwrap();
+        fs::create_dir_all(devices.join(port)).unwrap();
         if let Some(peer) = peer {
-            symlink(format!("../../{peer}"), device.join("port/peer")).unwrap();
+            symlink(format!("../../{peer}"), devices.join(port).join("peer")).unwrap();
         }
         slot(&Root::at(folder.path()), name).unwrap().unwrap()
     }
@@ -100,8 +116,14 @@ mod tests {
             ("4-3", "usb4", None, "0000:00:14.0/3"),
             ("4-3", "usb4", Some("nonsense"), "0000:00:14.0/3"),
         ] {
-            assert_eq!(slot_of(name, bus, peer), expected, "{name} beside {peer:?}");
+            assert_eq!(slot_of(name, bus, &format!("{name}/port"), peer), expected, "{name} beside {peer:?}");
         }
+    }
+
+    #[test]
+    fn device_has_its_slot_before_it_is_linked_to_its_port() {
+        assert_eq!(slot_of("4-3", "usb4", "4-0:1.0/usb4-port3", Some("usb3-port1")), "0000:00:14.0/1");
+        assert_eq!(slot_of("4-3.2", "usb4", "4-3:1.0/4-3-port2", Some("3-1-port4")), "0000:00:14.0/1.4");
     }
 
     #[test]

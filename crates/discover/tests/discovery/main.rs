@@ -14,6 +14,7 @@ mod kinds;
 mod nodes;
 mod parsers;
 mod phones;
+mod plugging;
 mod power;
 mod rig;
 mod symptoms;

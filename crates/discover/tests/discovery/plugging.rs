@@ -1,0 +1,80 @@
+//! USB devices that are scanned while the kernel is still adding or already removing their files.
+
+#![allow(clippy::unwrap_used, reason = "a test that fails has to say so")]
+
+use std::fs::{self, File};
+use std::io::Write;
+use std::thread;
+
+use hatrack_discover::inventory::{Answers, Inventory};
+use hatrack_discover::usb;
+use nix::sys::stat::Mode;
+use nix::unistd::mkfifo;
+
+use crate::rig::Rig;
+
+const PHONE: &str = "sys/bus/usb/devices/1-1.1.1";
+
+fn names(inventory: &Inventory) -> Vec<&str> {
+    inventory.devices.iter().map(|device| device.name.as_str()).collect()
+}
+
+fn scanned_phone(rig: &Rig) -> Option<usb::Device> {
+    usb::scan(&rig.root()).unwrap().into_iter().find(|device| device.sysfs_name == "1-1.1.1")
+}
+
+/// A Pixel, whose product id alone shows that it is a phone.
+fn begin_to_plug_in(rig: &Rig) {
+    rig.remove(&format!("{PHONE}/descriptors"))
+        .set(&format!("{PHONE}/uevent"), "PRODUCT=18d1/4ee7/440\nTYPE=0/0/0")
+        .set(&format!("{PHONE}/serial"), "PIXEL1");
+}
+
+#[test]
+fn phone_is_named_by_its_serial_number_before_its_descriptors_appear() {
+    let rig = Rig::of("phones-20");
+    begin_to_plug_in(&rig);
+
+    let inventory = rig.inventory(&Answers::default(), None);
+    assert!(names(&inventory).contains(&"phone-pixel1"), "{:?}", names(&inventory));
+}
+
+#[test]
+fn arriving_phone_is_not_taken_for_the_previous_one_at_its_port() {
+    let rig = Rig::of("phones-20");
+    let before = rig.inventory(&Answers::default(), None);
+    assert!(names(&before).contains(&"phone-r5ct30abc1d"));
+
+    begin_to_plug_in(&rig);
+    let after = rig.inventory(&Answers::default(), Some(&before));
+    assert!(!names(&after).contains(&"phone-r5ct30abc1d"));
+}
+
+#[test]
+fn phone_that_is_unplugged_while_it_is_read_is_left_out() {
+    let rig = Rig::of("phones-20");
+    let folder = rig.tree().path().join(PHONE);
+    let path = folder.join("descriptors");
+    let descriptors = fs::read(&path).unwrap();
+
+    // The pipe holds the scan between its reads of `uevent` and `serial`.
+    fs::remove_file(&path).unwrap();
+    mkfifo(&path, Mode::S_IRWXU).unwrap();
+    thread::spawn(move || {
+        let mut pipe = File::options().write(true).open(path).unwrap();
+        for name in ["uevent", "serial"] {
+            fs::remove_file(folder.join(name)).unwrap();
+        }
+        pipe.write_all(&descriptors).unwrap();
+    });
+
+    assert_eq!(scanned_phone(&rig), None);
+}
+
+#[test]
+fn phone_whose_serial_number_the_kernel_could_not_read_is_listed() {
+    let rig = Rig::of("phones-20");
+    rig.remove(&format!("{PHONE}/serial"));
+
+    assert_eq!(scanned_phone(&rig).unwrap().serial, None);
+}
