@@ -184,7 +184,7 @@ impl Buses<'_> {
     }
 
     fn phones(&self, answers: &Answers, names: &Names) -> Detected {
-        Ok(phone::detect_with(self.usb()?, &answers.adb, &names.twins, |device| device.was_refused(self.root)))
+        Ok(phone::detect_with(self.usb()?, &answers.adb, &names.twins, Some(self.root)))
     }
 
     fn accelerators(&self) -> Detected {

@@ -78,7 +78,28 @@ impl Names {
             devices.push(self.named(name, stranger));
         }
         devices.sort_by(|a, b| a.name.cmp(&b.name));
+        self.vacate_slots(&devices);
         devices
+    }
+
+    /// Forgets the slot of an absent phone if another one is there now, so that this one keeps its own name in a mode
+    /// without a serial number. Phones that only their slot identifies keep it.
+    fn vacate_slots(&mut self, present: &[Device]) {
+        let phones =
+            || self.known.iter().filter(|(_, known)| known.class == DeviceClass::Phone && known.serial.is_some());
+        let is_present = |name: &String| present.binary_search_by(|device| device.name.cmp(name)).is_ok();
+        let has_own_serial = |known: &Known| phones().filter(|(_, other)| other.serial == known.serial).count() == 1;
+
+        let occupied: BTreeSet<_> =
+            phones().filter(|(name, _)| is_present(name)).map(|(_, known)| &known.slot).collect();
+        let replaced: Vec<_> = phones()
+            .filter(|(name, known)| !is_present(name) && occupied.contains(&known.slot) && has_own_serial(known))
+            .map(|(name, _)| name.clone())
+            .collect();
+
+        for name in replaced {
+            self.known.entry(name).and_modify(|known| known.slot.clear());
+        }
     }
 
     /// If too many names are known, forgets those of devices that are not in `shown` (sorted by name). Names without a
@@ -259,6 +280,25 @@ mod tests {
             names(&known.assign(vec![phone("c/2", Some("A")), phone("c/1", Some("B"))])),
             ["phone-a", "phone-b"]
         );
+    }
+
+    #[test]
+    fn phone_in_its_boot_rom_is_the_latest_one_in_the_slot() {
+        let mut known = Names::default();
+        for (serial, name) in [("A", "phone-a"), ("B", "phone-b"), ("A", "phone-a")] {
+            known.assign(vec![phone("c/1", Some(serial))]);
+            known.assign(vec![]);
+            assert_eq!(names(&known.assign(vec![phone("c/1", None)])), [name]);
+        }
+    }
+
+    #[test]
+    fn twin_keeps_its_name_after_another_phone_was_in_its_slot() {
+        let mut known = Names::default();
+        let twins = || vec![phone("c/1", Some("A")), phone("c/2", Some("A"))];
+        known.assign(twins());
+        known.assign(vec![phone("c/1", Some("B"))]);
+        assert_eq!(names(&known.assign(twins())), ["phone-c-1", "phone-c-2"]);
     }
 
     #[test]

@@ -17,6 +17,7 @@ mod twins;
 use hatrack_api::cluster_node::{Device, DeviceClass, Health, attribute};
 
 use crate::detected_device::{DetectedDevice, Key};
+use crate::root::Root;
 use crate::usb;
 use adb::{Check, State, View};
 use address::Others;
@@ -34,25 +35,22 @@ pub const REMOTE: &str = "adbOverTcp";
 
 /// Detects all phones on USB and in the adb server's list.
 pub fn detect(usb: &[usb::Device], adb: &View) -> Vec<DetectedDevice> {
-    detect_with(usb, adb, &Twins::default(), |_| false)
+    detect_with(usb, adb, &Twins::default(), None)
 }
 
-/// As [`detect`], with the twins of earlier scans, and a test for devices that the kernel could not configure.
-pub(crate) fn detect_with(
-    usb: &[usb::Device],
-    adb: &View,
-    twins: &Twins,
-    was_refused: impl Fn(&usb::Device) -> bool,
-) -> Vec<DetectedDevice> {
+/// As [`detect`], with the twins of earlier scans, and with what sysfs shows of ports and configurations.
+pub(crate) fn detect_with(usb: &[usb::Device], adb: &View, twins: &Twins, root: Option<&Root>) -> Vec<DetectedDevice> {
     let transports = if let View::Listed(transports) = adb { transports.as_slice() } else { &[] };
     let phones = merge::phones(usb, transports, twins);
     let others = Others { phones: &phones, transports, twins };
 
     let mut seen = Vec::with_capacity(phones.len());
     for phone in &phones {
-        let mut detected = detected_phone(phone, others.name_of(phone), usb, adb);
+        let mut detected = detected_phone(phone, others.name_of(phone), slot(phone, usb, root), adb);
         // It may work over TCP.
-        if !detected.health.is_usable() && phone.usb.is_some_and(|(device, _)| was_refused(device)) {
+        if !detected.health.is_usable()
+            && phone.usb.zip(root).is_some_and(|((device, _), root)| device.was_refused(root))
+        {
             detected.health = usb::not_configured();
         }
         seen.push(detected);
@@ -123,8 +121,7 @@ fn is_another(before: &Device, phone: &Device) -> bool {
     serial(phone).is_some() && serial(before).is_some() && serial(phone) != serial(before)
 }
 
-fn detected_phone(phone: &Phone, name: Option<String>, usb: &[usb::Device], adb: &View) -> DetectedDevice {
-    let slot = slot(phone, usb);
+fn detected_phone(phone: &Phone, name: Option<String>, slot: String, adb: &View) -> DetectedDevice {
     let serial = phone.serial().map(str::to_owned);
     let usb_path = (!slot.starts_with(TCP)).then(|| slot.clone());
     let remote: Vec<_> = phone.transports.iter().filter(|t| !t.is_wired()).map(|t| t.serial.as_str()).collect();
@@ -164,7 +161,7 @@ fn situation<'a>(phone: &Phone<'a>, has_name: bool, view: &'a View) -> Situation
 const TCP: &str = "tcp/";
 
 /// The location. If the phone is not on USB any more, this is its last slot, by the root hub of the bus.
-fn slot(phone: &Phone, usb: &[usb::Device]) -> String {
+fn slot(phone: &Phone, usb: &[usb::Device], root: Option<&Root>) -> String {
     if let Some((device, _)) = phone.usb {
         return device.slot.clone();
     }
@@ -173,6 +170,8 @@ fn slot(phone: &Phone, usb: &[usb::Device]) -> String {
         Some(path) => {
             let (bus, ports) = path.split_once('-').unwrap_or((path, ""));
             let root_hub = usb.iter().find(|device| device.sysfs_name.strip_prefix("usb") == Some(bus));
+            let on_usb2 = root.and_then(|root| usb::usb2_ports(root, path, bus).ok().flatten());
+            let ports = on_usb2.as_deref().unwrap_or(ports);
             format!("{}/{ports}", root_hub.map_or(bus, |hub| hub.controller()))
         }
         None => format!("{TCP}{}", transport.map(|transport| transport.serial.as_str()).unwrap_or_default()),

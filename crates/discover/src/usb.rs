@@ -9,6 +9,7 @@ use hatrack_api::cluster_node::Health;
 
 use crate::root::{Root, Unreadable};
 use descriptors::{Configuration, Descriptors};
+pub(crate) use place::usb2_ports;
 
 const DEVICES: &str = "/sys/bus/usb/devices";
 const HUB: u8 = 9;
@@ -139,7 +140,7 @@ fn device(root: &Root, name: String) -> Result<Option<Device>, Unreadable> {
         device.product_name = string("product", |described| described.has_product_name)?;
         device.authorized = root.text(file("authorized"))?.is_none_or(|text| text != "0");
 
-        // Without its serial number, it would be named after its slot for good. `device_del` removes `uevent` first.
+        // A device that is leaving must not be named after its slot. `device_del` removes `uevent` before the strings.
         if device.serial.is_none() && !root.exists(file("uevent"))? {
             return Ok(None);
         }

@@ -55,7 +55,7 @@ fn is_unit_address(name: &str) -> bool {
 
 /// For a SuperSpeed device, the chain of ports on USB 2, if the kernel knows it (`port/peer`, kernel documentation
 /// `ABI/testing/sysfs-bus-usb`).
-fn usb2_ports(root: &Root, name: &str, bus: &str) -> Result<Option<String>, Unreadable> {
+pub(crate) fn usb2_ports(root: &Root, name: &str, bus: &str) -> Result<Option<String>, Unreadable> {
     let Some(peer) = peer(root, name)? else { return Ok(None) };
     let Some((hub, port)) = peer.split_once("-port") else { return Ok(None) };
     // The link exists in both directions. The bus with the lower number is USB 2, because xhci-hcd adds it first.
@@ -73,7 +73,7 @@ fn peer(root: &Root, name: &str) -> Result<Option<String>, Unreadable> {
         return Ok(Some(peer));
     }
 
-    // The kernel announces a device before it links it to its port (`usb_new_device`). The hub has the port all along.
+    // The kernel announces a device before it links it to its port (`usb_new_device`). The hub has the port already.
     let port = match (name.rsplit_once('.'), name.split_once('-')) {
         (Some((hub, number)), _) => format!("{hub}:1.0/{hub}-port{number}"),
         (None, Some((bus, number))) => format!("{bus}-0:1.0/usb{bus}-port{number}"),

@@ -4,9 +4,11 @@
 
 use std::fs::{self, File};
 use std::io::Write;
+use std::os::unix::fs::symlink;
 use std::thread;
 
 use hatrack_discover::inventory::{Answers, Inventory};
+use hatrack_discover::phone::adb::{Transport, View};
 use hatrack_discover::usb;
 use nix::sys::stat::Mode;
 use nix::unistd::mkfifo;
@@ -69,6 +71,19 @@ fn phone_that_is_unplugged_while_it_is_read_is_left_out() {
     });
 
     assert_eq!(scanned_phone(&rig), None);
+    assert!(!rig.root().exists(format!("{PHONE}/serial")).unwrap(), "the scan has not reached the pipe");
+}
+
+#[test]
+fn unplugged_superspeed_phone_keeps_its_slot_while_adb_lists_it() {
+    let rig = Rig::of("pi4-coral-usb");
+    let port = rig.tree().path().join("sys/bus/usb/devices/2-0:1.0/usb2-port3");
+    fs::create_dir_all(&port).unwrap();
+    symlink("../../../usb1/1-0:1.0/usb1-port2", port.join("peer")).unwrap();
+
+    let transport = Transport { devpath: Some("2-3".to_owned()), ..Transport::default() };
+    let inventory = rig.inventory(&Answers { adb: View::Listed(vec![transport]), ..Answers::default() }, None);
+    assert!(names(&inventory).contains(&"phone-0000-01-00-0-2"), "{:?}", names(&inventory));
 }
 
 #[test]
