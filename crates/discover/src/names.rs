@@ -25,6 +25,9 @@ struct Known {
     ids: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     serial: Option<String>,
+    /// Whether another device has been in the slot since. Not saved, because earlier releases refuse a new field.
+    #[serde(skip)]
+    is_displaced: bool,
 }
 
 /// Every name that a device of this machine has had. The agent saves it in its state file and can restore it from its
@@ -78,27 +81,18 @@ impl Names {
             devices.push(self.named(name, stranger));
         }
         devices.sort_by(|a, b| a.name.cmp(&b.name));
-        self.vacate_slots(&devices);
         devices
     }
 
-    /// Forgets the slot of an absent phone if another one is there now, so that this one keeps its own name in a mode
-    /// without a serial number. Phones that only their slot identifies keep it.
-    fn vacate_slots(&mut self, present: &[Device]) {
-        let phones =
-            || self.known.iter().filter(|(_, known)| known.class == DeviceClass::Phone && known.serial.is_some());
-        let is_present = |name: &String| present.binary_search_by(|device| device.name.cmp(name)).is_ok();
-        let has_own_serial = |known: &Known| phones().filter(|(_, other)| other.serial == known.serial).count() == 1;
+    /// Notes which devices were absent from a scan that had another one in their slot. One without a serial number is
+    /// left out, because only the slot identifies it.
+    pub(crate) fn note_displaced(&mut self, scanned: &[Device]) {
+        let present: BTreeSet<_> = scanned.iter().map(|device| &device.name).collect();
+        let known_present = present.iter().filter_map(|name| self.known.get(*name));
+        let occupied: BTreeSet<_> = known_present.map(|known| known.slot.clone()).collect();
 
-        let occupied: BTreeSet<_> =
-            phones().filter(|(name, _)| is_present(name)).map(|(_, known)| &known.slot).collect();
-        let replaced: Vec<_> = phones()
-            .filter(|(name, known)| !is_present(name) && occupied.contains(&known.slot) && has_own_serial(known))
-            .map(|(name, _)| name.clone())
-            .collect();
-
-        for name in replaced {
-            self.known.entry(name).and_modify(|known| known.slot.clear());
+        for (name, known) in &mut self.known {
+            known.is_displaced |= known.serial.is_some() && !present.contains(name) && occupied.contains(&known.slot);
         }
     }
 
@@ -132,7 +126,10 @@ impl Names {
         if let Some((name, _)) = same_serial.min_by_key(|(_, known)| known.slot != key.slot) {
             return Some(name.clone());
         }
-        free().find(|(_, known)| known.is_in_slot_of(key)).map(|(name, _)| name.clone())
+
+        // A phone in its boot ROM has no serial number, and is most likely the one that was in the slot last.
+        let same_slot = free().filter(|(_, known)| known.is_in_slot_of(key));
+        same_slot.min_by_key(|(_, known)| known.is_displaced).map(|(name, _)| name.clone())
     }
 
     /// Generates a name from the class and the serial number or the slot, with a number at the end if it is taken.
@@ -156,7 +153,7 @@ impl Names {
         let class = key.class;
         // A phone in a boot ROM reports no serial number, but is still the same phone.
         let serial = key.serial.or_else(|| self.known.get(&name).and_then(|known| known.serial.clone()));
-        self.known.insert(name.clone(), Known { class, slot: key.slot, ids: key.ids, serial });
+        self.known.insert(name.clone(), Known { class, slot: key.slot, ids: key.ids, serial, is_displaced: false });
         Device { name, class, attributes, capacity, nodes, health }
     }
 }
@@ -177,7 +174,13 @@ impl Known {
         if slot.is_none() && serial.is_none() {
             return None;
         }
-        Some(Self { class: device.class, slot: slot.unwrap_or_default(), ids: String::new(), serial })
+        Some(Self {
+            class: device.class,
+            slot: slot.unwrap_or_default(),
+            ids: String::new(),
+            serial,
+            is_displaced: false,
+        })
     }
 
     /// Names that were restored from a `ClusterNode` have no ids, so the slot alone identifies them. Two different
@@ -282,23 +285,53 @@ mod tests {
         );
     }
 
+    /// The names in the last of some scans, each of which lists the slots and serial numbers of its phones.
+    fn names_after(scans: &[&[(&str, Option<&str>)]]) -> Vec<String> {
+        let mut known = Names::default();
+        let mut devices = Vec::new();
+        for scan in scans {
+            known.note_displaced(&devices);
+            devices = known.assign(scan.iter().map(|(slot, serial)| phone(slot, *serial)).collect());
+        }
+        devices.into_iter().map(|device| device.name).collect()
+    }
+
     #[test]
     fn phone_in_its_boot_rom_is_the_latest_one_in_the_slot() {
-        let mut known = Names::default();
-        for (serial, name) in [("A", "phone-a"), ("B", "phone-b"), ("A", "phone-a")] {
-            known.assign(vec![phone("c/1", Some(serial))]);
-            known.assign(vec![]);
-            assert_eq!(names(&known.assign(vec![phone("c/1", None)])), [name]);
-        }
+        let a = [("c/1", Some("A"))];
+        let b = [("c/1", Some("B"))];
+        let boot_rom = [("c/1", None)];
+
+        assert_eq!(names_after(&[&a, &b, &[], &boot_rom]), ["phone-b"]);
+        assert_eq!(names_after(&[&a, &b, &a, &[], &boot_rom]), ["phone-a"]);
+        assert_eq!(names_after(&[&b, &a, &b, &[], &boot_rom]), ["phone-b"]);
+    }
+
+    #[test]
+    fn phone_in_its_boot_rom_keeps_its_name_after_a_visitor_has_moved_on() {
+        let moved_on = ("c/2", Some("B"));
+        let scans: [&[_]; 4] = [&[("c/1", Some("A"))], &[("c/1", Some("B"))], &[moved_on], &[("c/1", None), moved_on]];
+        assert_eq!(names_after(&scans), ["phone-a", "phone-b"]);
+    }
+
+    #[test]
+    fn phone_in_its_boot_rom_keeps_its_name_if_two_sockets_have_one_slot() {
+        let neighbour = ("c/1", Some("B"));
+        let scans: [&[_]; 3] = [&[("c/1", Some("A")), neighbour], &[neighbour], &[("c/1", None), neighbour]];
+        assert_eq!(names_after(&scans), ["phone-a", "phone-b"]);
+    }
+
+    #[test]
+    fn phone_without_a_serial_number_keeps_its_name_after_another_phone_was_in_its_slot() {
+        let plain = ("c/1", None);
+        let scans: [&[_]; 4] = [&[plain, ("c/2", Some("R5"))], &[("c/1", Some("R5"))], &[], &[plain]];
+        assert_eq!(names_after(&scans), ["phone-c-1"]);
     }
 
     #[test]
     fn twin_keeps_its_name_after_another_phone_was_in_its_slot() {
-        let mut known = Names::default();
-        let twins = || vec![phone("c/1", Some("A")), phone("c/2", Some("A"))];
-        known.assign(twins());
-        known.assign(vec![phone("c/1", Some("B"))]);
-        assert_eq!(names(&known.assign(twins())), ["phone-c-1", "phone-c-2"]);
+        let twins = [("c/1", Some("A")), ("c/2", Some("A"))];
+        assert_eq!(names_after(&[&twins, &[("c/1", Some("B"))], &twins]), ["phone-c-1", "phone-c-2"]);
     }
 
     #[test]

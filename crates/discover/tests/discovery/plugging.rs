@@ -7,7 +7,8 @@ use std::io::Write;
 use std::os::unix::fs::symlink;
 use std::thread;
 
-use hatrack_discover::inventory::{Answers, Inventory};
+use hatrack_discover::inventory::{self, Answers, Inventory};
+use hatrack_discover::names::Names;
 use hatrack_discover::phone::adb::{Transport, View};
 use hatrack_discover::usb;
 use nix::sys::stat::Mode;
@@ -50,6 +51,24 @@ fn arriving_phone_is_not_taken_for_the_previous_one_at_its_port() {
     begin_to_plug_in(&rig);
     let after = rig.inventory(&Answers::default(), Some(&before));
     assert!(!names(&after).contains(&"phone-r5ct30abc1d"));
+}
+
+#[test]
+fn phone_without_its_serial_number_is_the_latest_at_its_port_also_after_a_restart() {
+    let rig = Rig::of("phones-20");
+    let root = rig.root();
+    let scan = |known: &mut Names, previous: Option<&Inventory>| {
+        Inventory::compose(&root, inventory::scan(&root), &Answers::default(), known, previous)
+    };
+
+    let mut known = Names::default();
+    let first = scan(&mut known, None);
+    rig.set(&format!("{PHONE}/serial"), "R9LATER");
+    let second = scan(&mut known, Some(&first));
+
+    let mut loaded: Names = serde_json::from_value(serde_json::to_value(&known).unwrap()).unwrap();
+    rig.remove(&format!("{PHONE}/serial"));
+    assert_eq!(names(&scan(&mut loaded, Some(&second))), names(&second));
 }
 
 #[test]
