@@ -7,7 +7,7 @@ use hatrack_api::cluster_node::{Attribute, Device, DeviceClass, attribute};
 use serde::{Deserialize, Serialize};
 
 use crate::detected_device::{DetectedDevice, Key};
-use crate::phone::Twins;
+use crate::phone::{Twins, is_outside_android};
 use crate::{accelerator, gpu, platform};
 
 const MAX_NAME_LENGTH: usize = 63;
@@ -68,7 +68,7 @@ impl Names {
         let mut devices: Vec<_> = Vec::with_capacity(detected.len());
         let mut strangers = Vec::new();
         for detected in detected {
-            match self.find(&detected.key, &twins, &taken) {
+            match self.find(&detected, &twins, &taken) {
                 Some(name) => {
                     taken.insert(name.clone());
                     devices.push(self.named(name, detected));
@@ -84,15 +84,14 @@ impl Names {
         devices
     }
 
-    /// Notes which devices were absent from a scan that had another one in their slot. One without a serial number is
-    /// left out, because only the slot identifies it.
+    /// Notes which devices were absent from a scan that had another one in their slot.
     pub(crate) fn note_displaced(&mut self, scanned: &[Device]) {
         let present: BTreeSet<_> = scanned.iter().map(|device| &device.name).collect();
         let known_present = present.iter().filter_map(|name| self.known.get(*name));
         let occupied: BTreeSet<_> = known_present.map(|known| known.slot.clone()).collect();
 
         for (name, known) in &mut self.known {
-            known.is_displaced |= known.serial.is_some() && !present.contains(name) && occupied.contains(&known.slot);
+            known.is_displaced |= !present.contains(name) && occupied.contains(&known.slot);
         }
     }
 
@@ -118,7 +117,13 @@ impl Names {
         self.prune(shown);
     }
 
-    fn find(&self, key: &Key, twins: &BTreeSet<(DeviceClass, String)>, taken: &BTreeSet<String>) -> Option<String> {
+    fn find(
+        &self,
+        detected: &DetectedDevice,
+        twins: &BTreeSet<(DeviceClass, String)>,
+        taken: &BTreeSet<String>,
+    ) -> Option<String> {
+        let key = &detected.key;
         let own_serial = key.serial.as_ref().filter(|serial| !twins.contains(&(key.class, (*serial).clone())));
         let free = || self.known.iter().filter(|(name, known)| known.class == key.class && !taken.contains(*name));
         // If one of two devices with the same serial number is away, the other must not take its name.
@@ -127,9 +132,11 @@ impl Names {
             return Some(name.clone());
         }
 
-        // A phone in its boot ROM has no serial number, and is most likely the one that was in the slot last.
+        // A phone in its boot ROM has no serial number, and is most likely the one that was in the slot last. One
+        // that has none in Android either must not get the name of each visitor.
+        let prefers_latest = is_outside_android(&detected.health);
         let same_slot = free().filter(|(_, known)| known.is_in_slot_of(key));
-        same_slot.min_by_key(|(_, known)| known.is_displaced).map(|(name, _)| name.clone())
+        same_slot.min_by_key(|(_, known)| prefers_latest && known.is_displaced).map(|(name, _)| name.clone())
     }
 
     /// Generates a name from the class and the serial number or the slot, with a number at the end if it is taken.
@@ -285,53 +292,75 @@ mod tests {
         );
     }
 
-    /// The names in the last of some scans, each of which lists the slots and serial numbers of its phones.
-    fn names_after(scans: &[&[(&str, Option<&str>)]]) -> Vec<String> {
+    fn in_boot_rom(slot: &str) -> DetectedDevice {
+        DetectedDevice { health: Health::unusable("EdlMode", "hold power"), ..phone(slot, None) }
+    }
+
+    /// The names in the last of some scans.
+    fn names_after(scans: &[Vec<DetectedDevice>]) -> Vec<String> {
         let mut known = Names::default();
         let mut devices = Vec::new();
         for scan in scans {
             known.note_displaced(&devices);
-            devices = known.assign(scan.iter().map(|(slot, serial)| phone(slot, *serial)).collect());
+            devices = known.assign(scan.clone());
         }
         devices.into_iter().map(|device| device.name).collect()
     }
 
     #[test]
     fn phone_in_its_boot_rom_is_the_latest_one_in_the_slot() {
-        let a = [("c/1", Some("A"))];
-        let b = [("c/1", Some("B"))];
-        let boot_rom = [("c/1", None)];
-
-        assert_eq!(names_after(&[&a, &b, &[], &boot_rom]), ["phone-b"]);
-        assert_eq!(names_after(&[&a, &b, &a, &[], &boot_rom]), ["phone-a"]);
-        assert_eq!(names_after(&[&b, &a, &b, &[], &boot_rom]), ["phone-b"]);
+        for (serials, name) in [("A B", "phone-b"), ("A B A", "phone-a"), ("B A B", "phone-b")] {
+            let mut scans: Vec<_> = serials.split(' ').map(|serial| vec![phone("c/1", Some(serial))]).collect();
+            scans.extend([vec![], vec![in_boot_rom("c/1")]]);
+            assert_eq!(names_after(&scans), [name], "{serials}");
+        }
     }
 
     #[test]
     fn phone_in_its_boot_rom_keeps_its_name_after_a_visitor_has_moved_on() {
-        let moved_on = ("c/2", Some("B"));
-        let scans: [&[_]; 4] = [&[("c/1", Some("A"))], &[("c/1", Some("B"))], &[moved_on], &[("c/1", None), moved_on]];
+        let scans = [
+            vec![phone("c/1", Some("A"))],
+            vec![phone("c/1", Some("B"))],
+            vec![phone("c/2", Some("B"))],
+            vec![in_boot_rom("c/1"), phone("c/2", Some("B"))],
+        ];
         assert_eq!(names_after(&scans), ["phone-a", "phone-b"]);
     }
 
     #[test]
     fn phone_in_its_boot_rom_keeps_its_name_if_two_sockets_have_one_slot() {
-        let neighbour = ("c/1", Some("B"));
-        let scans: [&[_]; 3] = [&[("c/1", Some("A")), neighbour], &[neighbour], &[("c/1", None), neighbour]];
+        let neighbour = || phone("c/1", Some("B"));
+        let scans =
+            [vec![phone("c/1", Some("A")), neighbour()], vec![neighbour()], vec![in_boot_rom("c/1"), neighbour()]];
         assert_eq!(names_after(&scans), ["phone-a", "phone-b"]);
     }
 
     #[test]
-    fn phone_without_a_serial_number_keeps_its_name_after_another_phone_was_in_its_slot() {
-        let plain = ("c/1", None);
-        let scans: [&[_]; 4] = [&[plain, ("c/2", Some("R5"))], &[("c/1", Some("R5"))], &[], &[plain]];
+    fn running_phone_without_a_serial_number_does_not_take_a_visitors_name() {
+        let scans = [
+            vec![phone("c/1", None), phone("c/2", Some("R5"))],
+            vec![phone("c/1", Some("R5"))],
+            vec![],
+            vec![phone("c/1", None)],
+        ];
         assert_eq!(names_after(&scans), ["phone-c-1"]);
     }
 
     #[test]
     fn twin_keeps_its_name_after_another_phone_was_in_its_slot() {
-        let twins = [("c/1", Some("A")), ("c/2", Some("A"))];
-        assert_eq!(names_after(&[&twins, &[("c/1", Some("B"))], &twins]), ["phone-c-1", "phone-c-2"]);
+        let twins = || vec![phone("c/1", Some("A")), phone("c/2", Some("A"))];
+        assert_eq!(names_after(&[twins(), vec![phone("c/1", Some("B"))], twins()]), ["phone-c-1", "phone-c-2"]);
+    }
+
+    #[test]
+    fn displaced_name_is_saved_with_the_released_fields() {
+        let mut known = Names::default();
+        known.assign(vec![phone("c/1", Some("A"))]);
+        let later = known.assign(vec![phone("c/1", Some("B"))]);
+        known.note_displaced(&later);
+
+        let expected = serde_json::json!({"class": "phone", "slot": "c/1", "ids": "usb", "serial": "A"});
+        assert_eq!(serde_json::to_value(&known).unwrap()["phone-a"], expected);
     }
 
     #[test]

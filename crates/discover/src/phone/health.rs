@@ -60,6 +60,11 @@ impl Situation<'_> {
     }
 }
 
+/// Whether a phone with this health is in a USB mode in which Android does not run, such as its boot ROM.
+pub(crate) fn is_outside_android(health: &Health) -> bool {
+    Mode::ALL.into_iter().any(|mode| !mode.is_android() && of_mode(mode).reason == health.reason)
+}
+
 fn of_mode(mode: Mode) -> Health {
     const SWITCH_ON: &str = "enable USB debugging in its developer options";
     const APPLE: &str = "hatrack supports only Android phones: unplug it, or leave it to charge";
@@ -225,6 +230,7 @@ mod tests {
         assert_eq!(BY_MODE.map(|(mode, ..)| mode), Mode::ALL, "each mode has a row");
         for (mode, reason, words) in BY_MODE {
             assert_says(&Situation::Mode(mode).health(), reason, words, &mode);
+            assert_eq!(is_outside_android(&of_mode(mode)), !mode.is_android(), "{mode:?}");
         }
         let unreachable = View::Unreachable("connection refused".to_owned());
         for (view, reason, words) in [

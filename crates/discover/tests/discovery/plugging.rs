@@ -54,7 +54,7 @@ fn arriving_phone_is_not_taken_for_the_previous_one_at_its_port() {
 }
 
 #[test]
-fn phone_without_its_serial_number_is_the_latest_at_its_port_also_after_a_restart() {
+fn phone_in_its_boot_rom_is_the_latest_at_its_port_also_after_a_restart() {
     let rig = Rig::of("phones-20");
     let root = rig.root();
     let scan = |known: &mut Names, previous: Option<&Inventory>| {
@@ -67,7 +67,9 @@ fn phone_without_its_serial_number_is_the_latest_at_its_port_also_after_a_restar
     let second = scan(&mut known, Some(&first));
 
     let mut loaded: Names = serde_json::from_value(serde_json::to_value(&known).unwrap()).unwrap();
-    rig.remove(&format!("{PHONE}/serial"));
+    rig.remove(&format!("{PHONE}/serial"))
+        .remove(&format!("{PHONE}/descriptors"))
+        .set(&format!("{PHONE}/uevent"), "PRODUCT=5c6/9008/0\nTYPE=0/0/0");
     assert_eq!(names(&scan(&mut loaded, Some(&second))), names(&second));
 }
 
