@@ -7,7 +7,7 @@ use hatrack_api::cluster_node::{Attribute, Device, DeviceClass, attribute};
 use serde::{Deserialize, Serialize};
 
 use crate::detected_device::{DetectedDevice, Key};
-use crate::phone::{Twins, is_outside_android};
+use crate::phone::{Twins, may_be_outside_android};
 use crate::{accelerator, gpu, platform};
 
 const MAX_NAME_LENGTH: usize = 63;
@@ -133,10 +133,11 @@ impl Names {
         }
 
         // A phone in its boot ROM has no serial number, and is most likely the one that was in the slot last. One
-        // that has none in Android either must not get the name of each visitor.
-        let prefers_latest = is_outside_android(&detected.health);
+        // that has none in Android either is most likely the one that has never had one.
+        let prefers_latest = may_be_outside_android(&detected.health);
+        let is_unlikely = |known: &Known| if prefers_latest { known.is_displaced } else { known.serial != key.serial };
         let same_slot = free().filter(|(_, known)| known.is_in_slot_of(key));
-        same_slot.min_by_key(|(_, known)| prefers_latest && known.is_displaced).map(|(name, _)| name.clone())
+        same_slot.min_by_key(|(_, known)| is_unlikely(known)).map(|(name, _)| name.clone())
     }
 
     /// Generates a name from the class and the serial number or the slot, with a number at the end if it is taken.
@@ -292,8 +293,12 @@ mod tests {
         );
     }
 
+    fn unusable(slot: &str, reason: &str) -> DetectedDevice {
+        DetectedDevice { health: Health::unusable(reason, "replug it"), ..phone(slot, None) }
+    }
+
     fn in_boot_rom(slot: &str) -> DetectedDevice {
-        DetectedDevice { health: Health::unusable("EdlMode", "hold power"), ..phone(slot, None) }
+        unusable(slot, "EdlMode")
     }
 
     /// The names in the last of some scans.
@@ -337,13 +342,35 @@ mod tests {
 
     #[test]
     fn running_phone_without_a_serial_number_does_not_take_a_visitors_name() {
-        let scans = [
-            vec![phone("c/1", None), phone("c/2", Some("R5"))],
-            vec![phone("c/1", Some("R5"))],
-            vec![],
-            vec![phone("c/1", None)],
-        ];
-        assert_eq!(names_after(&scans), ["phone-c-1"]);
+        // One name sorts before that of the slot, and one after it.
+        for (visitor, name) in [("A5", "phone-a5"), ("R5", "phone-r5")] {
+            let mut scans = vec![
+                vec![phone("c/1", None), phone("c/2", Some(visitor))],
+                vec![phone("c/1", Some(visitor))],
+                vec![],
+                vec![in_boot_rom("c/1")],
+            ];
+            assert_eq!(names_after(&scans), [name]);
+
+            for next in [unusable("c/1", "AndroidNotBooted"), phone("c/1", None), in_boot_rom("c/1")] {
+                scans.push(vec![next]);
+                assert_eq!(names_after(&scans), ["phone-c-1"], "{visitor}, scan {}", scans.len());
+            }
+        }
+    }
+
+    #[test]
+    fn phone_in_its_boot_rom_keeps_its_name_if_it_is_scanned_before_it_is_configured() {
+        for reason in ["UsbNotConfigured", "UsbNotAuthorized"] {
+            let scans = [
+                vec![phone("c/1", Some("A"))],
+                vec![phone("c/1", Some("B"))],
+                vec![],
+                vec![unusable("c/1", reason)],
+                vec![in_boot_rom("c/1")],
+            ];
+            assert_eq!(names_after(&scans), ["phone-b"], "{reason}");
+        }
     }
 
     #[test]

@@ -23,7 +23,7 @@ use adb::{Check, State, View};
 use address::Others;
 pub use address::adb_serial;
 use health::Situation;
-pub(crate) use health::is_outside_android;
+pub(crate) use health::may_be_outside_android;
 use merge::Phone;
 pub(crate) use twins::Twins;
 
