@@ -151,7 +151,7 @@ impl Buses<'_> {
     /// All devices with their names. If a class cannot be determined, its last known devices are kept.
     fn devices(&self, answers: &Answers, names: &mut Names, before: &[Device], doubts: &mut Doubts) -> Vec<Device> {
         names.twins.note(before);
-        names.note_displaced(before);
+        names.note_scan(before);
 
         let by_class = [
             (DeviceClass::Gpu, self.gpus(answers)),

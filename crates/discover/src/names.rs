@@ -7,7 +7,7 @@ use hatrack_api::cluster_node::{Attribute, Device, DeviceClass, attribute};
 use serde::{Deserialize, Serialize};
 
 use crate::detected_device::{DetectedDevice, Key};
-use crate::phone::{Twins, may_be_outside_android};
+use crate::phone::{Twins, has_serial_in_android, is_outside_android};
 use crate::{accelerator, gpu, platform};
 
 const MAX_NAME_LENGTH: usize = 63;
@@ -28,6 +28,9 @@ struct Known {
     /// Whether another device has been in the slot since. Not saved, because earlier releases refuse a new field.
     #[serde(skip)]
     is_displaced: bool,
+    /// What a phone showed when it last ran. Not saved either.
+    #[serde(skip)]
+    has_serial_in_android: Option<bool>,
 }
 
 /// Every name that a device of this machine has had. The agent saves it in its state file and can restore it from its
@@ -84,14 +87,23 @@ impl Names {
         devices
     }
 
-    /// Notes which devices were absent from a scan that had another one in their slot.
-    pub(crate) fn note_displaced(&mut self, scanned: &[Device]) {
+    /// Notes which devices were absent from a scan that had another one in their slot, and which phones have a
+    /// serial number. The scan may be from before a restart.
+    pub(crate) fn note_scan(&mut self, scanned: &[Device]) {
         let present: BTreeSet<_> = scanned.iter().map(|device| &device.name).collect();
         let known_present = present.iter().filter_map(|name| self.known.get(*name));
         let occupied: BTreeSet<_> = known_present.map(|known| known.slot.clone()).collect();
 
         for (name, known) in &mut self.known {
             known.is_displaced |= !present.contains(name) && occupied.contains(&known.slot);
+        }
+
+        for device in scanned {
+            let Some(known) = self.known.get_mut(&device.name) else { continue };
+            let shown = has_serial_in_android(&device.attributes, &device.health);
+            // Flashing can add or remove the serial number.
+            let earlier = known.has_serial_in_android.filter(|_| !is_outside_android(&device.health));
+            known.has_serial_in_android = shown.or(earlier);
         }
     }
 
@@ -132,12 +144,12 @@ impl Names {
             return Some(name.clone());
         }
 
-        // A phone in its boot ROM has no serial number, and is most likely the one that was in the slot last. One
-        // that has none in Android either is most likely the one that has never had one.
-        let prefers_latest = may_be_outside_android(&detected.health);
-        let is_unlikely = |known: &Known| if prefers_latest { known.is_displaced } else { known.serial != key.serial };
-        let same_slot = free().filter(|(_, known)| known.is_in_slot_of(key));
-        same_slot.min_by_key(|(_, known)| is_unlikely(known)).map(|(name, _)| name.clone())
+        // Until a phone is usable it may hide its serial number, as in its boot ROM. It is then most likely the one
+        // that was in the slot last.
+        let prefers_latest = key.serial.is_none() && !detected.health.is_usable();
+        let rank = |known: &Known| (prefers_latest && known.is_displaced, known.serial != key.serial);
+        let same_slot = free().filter(|(_, known)| known.is_in_slot_of(key) && !known.is_another_phone(detected));
+        same_slot.min_by_key(|(_, known)| rank(known)).map(|(name, _)| name.clone())
     }
 
     /// Generates a name from the class and the serial number or the slot, with a number at the end if it is taken.
@@ -159,9 +171,16 @@ impl Names {
     fn named(&mut self, name: String, detected: DetectedDevice) -> Device {
         let DetectedDevice { key, attributes, capacity, nodes, health } = detected;
         let class = key.class;
+        let before = self.known.get(&name);
+        let has_serial_in_android = before.and_then(|known| known.has_serial_in_android);
+
+        // In the slot of a phone without a serial number, one that appears may be that of a newcomer.
+        let shown = key.serial.filter(|_| has_serial_in_android != Some(false));
         // A phone in a boot ROM reports no serial number, but is still the same phone.
-        let serial = key.serial.or_else(|| self.known.get(&name).and_then(|known| known.serial.clone()));
-        self.known.insert(name.clone(), Known { class, slot: key.slot, ids: key.ids, serial, is_displaced: false });
+        let serial = shown.or_else(|| before.and_then(|known| known.serial.clone()));
+
+        let known = Known { class, slot: key.slot, ids: key.ids, serial, is_displaced: false, has_serial_in_android };
+        self.known.insert(name.clone(), known);
         Device { name, class, attributes, capacity, nodes, health }
     }
 }
@@ -188,7 +207,14 @@ impl Known {
             ids: String::new(),
             serial,
             is_displaced: false,
+            has_serial_in_android: None,
         })
+    }
+
+    /// A phone that runs with a serial number and one that runs without are two phones.
+    fn is_another_phone(&self, detected: &DetectedDevice) -> bool {
+        let shown = has_serial_in_android(&detected.attributes, &detected.health);
+        self.has_serial_in_android.zip(shown).is_some_and(|(before, now)| before != now)
     }
 
     /// Names that were restored from a `ClusterNode` have no ids, so the slot alone identifies them. Two different
@@ -306,7 +332,7 @@ mod tests {
         let mut known = Names::default();
         let mut devices = Vec::new();
         for scan in scans {
-            known.note_displaced(&devices);
+            known.note_scan(&devices);
             devices = known.assign(scan.clone());
         }
         devices.into_iter().map(|device| device.name).collect()
@@ -352,7 +378,7 @@ mod tests {
             ];
             assert_eq!(names_after(&scans), [name]);
 
-            for next in [unusable("c/1", "AndroidNotBooted"), phone("c/1", None), in_boot_rom("c/1")] {
+            for next in [phone("c/1", None), unusable("c/1", "AndroidNotBooted"), in_boot_rom("c/1")] {
                 scans.push(vec![next]);
                 assert_eq!(names_after(&scans), ["phone-c-1"], "{visitor}, scan {}", scans.len());
             }
@@ -373,6 +399,75 @@ mod tests {
         }
     }
 
+    fn answering(slot: &str, serial: Option<&str>) -> DetectedDevice {
+        phone(slot, serial).text(crate::phone::ANDROID_VERSION, Some("14"))
+    }
+
+    fn unusable_with_serial(slot: &str, serial: &str, reason: &str) -> DetectedDevice {
+        DetectedDevice { health: unusable(slot, reason).health, ..phone(slot, Some(serial)) }
+    }
+
+    #[test]
+    fn phone_that_answers_without_a_serial_number_is_not_the_previous_one_with_one() {
+        let scans = [
+            vec![answering("c/1", Some("A"))],
+            vec![],
+            vec![unusable("c/1", "AdbChecking")],
+            vec![answering("c/1", None)],
+        ];
+        assert_eq!(names_after(&scans), ["phone-c-1"]);
+    }
+
+    #[test]
+    fn new_phone_does_not_keep_the_name_of_one_that_answered_without_a_serial_number() {
+        let mut scans = vec![
+            vec![answering("c/1", None)],
+            vec![],
+            vec![unusable_with_serial("c/1", "NEW", "AdbUnauthorized")],
+            vec![answering("c/1", Some("NEW"))],
+        ];
+        assert_eq!(names_after(&scans), ["phone-new"]);
+
+        scans.push(vec![answering("c/1", None), answering("c/2", Some("NEW"))]);
+        assert_eq!(names_after(&scans), ["phone-c-1", "phone-new"]);
+    }
+
+    #[test]
+    fn phone_with_a_serial_number_only_in_its_boot_loader_has_one_name() {
+        let android = vec![answering("c/1", None)];
+        let boot_loader = vec![unusable_with_serial("c/1", "A", "FastbootMode")];
+        for (modes, name) in [([&android, &boot_loader], "phone-c-1"), ([&boot_loader, &android], "phone-a")] {
+            for count in 1..=4 {
+                let scans: Vec<_> = modes.into_iter().cycle().take(count).cloned().collect();
+                assert_eq!(names_after(&scans), [name], "scan {count}");
+            }
+        }
+    }
+
+    #[test]
+    fn phone_that_shows_its_serial_number_only_to_adb_keeps_its_name_while_it_reconnects() {
+        let scans = [
+            vec![answering("c/1", None)],
+            vec![answering("c/1", Some("N"))],
+            vec![],
+            vec![unusable("c/1", "AdbChecking")],
+        ];
+        assert_eq!(names_after(&scans), ["phone-n"]);
+    }
+
+    #[test]
+    fn phone_keeps_its_name_if_flashing_adds_or_removes_its_serial_number() {
+        for (before, after, name) in [(Some("A"), None, "phone-a"), (None, Some("A"), "phone-c-1")] {
+            let scans = [
+                vec![answering("c/1", before)],
+                vec![in_boot_rom("c/1")],
+                vec![answering("c/1", after)],
+                vec![answering("c/1", after)],
+            ];
+            assert_eq!(names_after(&scans), [name]);
+        }
+    }
+
     #[test]
     fn twin_keeps_its_name_after_another_phone_was_in_its_slot() {
         let twins = || vec![phone("c/1", Some("A")), phone("c/2", Some("A"))];
@@ -384,7 +479,7 @@ mod tests {
         let mut known = Names::default();
         known.assign(vec![phone("c/1", Some("A"))]);
         let later = known.assign(vec![phone("c/1", Some("B"))]);
-        known.note_displaced(&later);
+        known.note_scan(&later);
 
         let expected = serde_json::json!({"class": "phone", "slot": "c/1", "ids": "usb", "serial": "A"});
         assert_eq!(serde_json::to_value(&known).unwrap()["phone-a"], expected);

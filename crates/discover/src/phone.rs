@@ -14,7 +14,9 @@ pub mod identify;
 mod merge;
 mod twins;
 
-use hatrack_api::cluster_node::{Device, DeviceClass, Health, attribute};
+use std::collections::BTreeMap;
+
+use hatrack_api::cluster_node::{Attribute, Device, DeviceClass, Health, attribute};
 
 use crate::detected_device::{DetectedDevice, Key};
 use crate::root::Root;
@@ -23,7 +25,7 @@ use adb::{Check, State, View};
 use address::Others;
 pub use address::adb_serial;
 use health::Situation;
-pub(crate) use health::may_be_outside_android;
+pub(crate) use health::is_outside_android;
 use merge::Phone;
 pub(crate) use twins::Twins;
 
@@ -68,6 +70,12 @@ pub(crate) fn is_unidentified(detected: &DetectedDevice, previous: &[Device]) ->
     };
     let is_new = detected.key.slot.starts_with(TCP) && !detected.attributes.contains_key(ANDROID_VERSION);
     is_new && detected.health.reason == health::CHECKING && !previous.iter().any(is_known)
+}
+
+/// Whether a phone has a serial number of its own in Android. That is unknown until it runs and has answered adb.
+pub(crate) fn has_serial_in_android(attributes: &BTreeMap<String, Attribute>, health: &Health) -> Option<bool> {
+    let has_answered = health.is_usable() && attributes.contains_key(ANDROID_VERSION);
+    has_answered.then(|| attributes.contains_key(attribute::SERIAL))
 }
 
 /// The health of a phone that runs, without the findings about its battery that `is_intended`.
@@ -206,9 +214,7 @@ pub fn sightings(usb: &[usb::Device], adb: &View) -> Vec<DetectedDevice> {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
-
-    use hatrack_api::cluster_node::{Attribute, Capacity, Health, capacity};
+    use hatrack_api::cluster_node::{Capacity, Health, capacity};
     use hatrack_api::quantity;
 
     use super::*;

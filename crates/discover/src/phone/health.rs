@@ -4,11 +4,9 @@ use hatrack_api::cluster_node::Health;
 
 use super::adb::{Check, State, Transport, View};
 use super::identify::Mode;
-use crate::usb;
 
 pub(super) const CHECKING: &str = "AdbChecking";
 pub(super) const ZOMBIE: &str = "AdbZombie";
-const NOT_AUTHORIZED: &str = "UsbNotAuthorized";
 
 /// The reasons while the adb server's list is unknown.
 pub(super) const WITHOUT_LIST: [&str; 2] = ["AdbPending", "AdbUnreachable"];
@@ -51,7 +49,7 @@ impl Situation<'_> {
                 "no name selects only this phone in `adb -s`: update adb, or use `adb connect` with its IP address",
             ),
             Self::NotAuthorized => Health::unusable(
-                NOT_AUTHORIZED,
+                "UsbNotAuthorized",
                 "the kernel has not authorized it: write 1 to the file `authorized` of its USB device in sysfs",
             ),
             Self::Zombie => Health::unusable(
@@ -62,10 +60,9 @@ impl Situation<'_> {
     }
 }
 
-/// Whether a phone with this health may be in a USB mode in which Android does not run, such as its boot ROM.
-pub(crate) fn may_be_outside_android(health: &Health) -> bool {
-    let hides_mode = [NOT_AUTHORIZED, usb::NOT_CONFIGURED].contains(&health.reason.as_str());
-    hides_mode || Mode::ALL.into_iter().any(|mode| !mode.is_android() && of_mode(mode).reason == health.reason)
+/// Whether a phone with this health is in a USB mode in which Android does not run, such as its boot ROM.
+pub(crate) fn is_outside_android(health: &Health) -> bool {
+    Mode::ALL.into_iter().any(|mode| !mode.is_android() && of_mode(mode).reason == health.reason)
 }
 
 fn of_mode(mode: Mode) -> Health {
@@ -233,7 +230,7 @@ mod tests {
         assert_eq!(BY_MODE.map(|(mode, ..)| mode), Mode::ALL, "each mode has a row");
         for (mode, reason, words) in BY_MODE {
             assert_says(&Situation::Mode(mode).health(), reason, words, &mode);
-            assert_eq!(may_be_outside_android(&of_mode(mode)), !mode.is_android(), "{mode:?}");
+            assert_eq!(is_outside_android(&of_mode(mode)), !mode.is_android(), "{mode:?}");
         }
         let unreachable = View::Unreachable("connection refused".to_owned());
         for (view, reason, words) in [
