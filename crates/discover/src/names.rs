@@ -458,13 +458,15 @@ mod tests {
     #[test]
     fn phone_keeps_its_name_if_flashing_adds_or_removes_its_serial_number() {
         for (before, after, name) in [(Some("A"), None, "phone-a"), (None, Some("A"), "phone-c-1")] {
-            let scans = [
-                vec![answering("c/1", before)],
-                vec![in_boot_rom("c/1")],
-                vec![answering("c/1", after)],
-                vec![answering("c/1", after)],
-            ];
-            assert_eq!(names_after(&scans), [name]);
+            for reason in ["EdlMode", "FastbootMode", "AdbBootloader", "AdbRecovery", "AdbSideload", "AdbRescue"] {
+                let scans = [
+                    vec![answering("c/1", before)],
+                    vec![unusable("c/1", reason)],
+                    vec![answering("c/1", after)],
+                    vec![answering("c/1", after)],
+                ];
+                assert_eq!(names_after(&scans), [name], "{reason}");
+            }
         }
     }
 

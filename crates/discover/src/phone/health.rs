@@ -60,9 +60,11 @@ impl Situation<'_> {
     }
 }
 
-/// Whether a phone with this health is in a USB mode in which Android does not run, such as its boot ROM.
+/// Whether a phone with this health runs something other than Android, such as its boot ROM or recovery system.
 pub(crate) fn is_outside_android(health: &Health) -> bool {
-    Mode::ALL.into_iter().any(|mode| !mode.is_android() && of_mode(mode).reason == health.reason)
+    let modes = Mode::ALL.into_iter().filter(|mode| !mode.is_android()).map(of_mode);
+    let states = [State::Bootloader, State::Recovery, State::Sideload, State::Rescue];
+    modes.chain(states.iter().map(of_state)).any(|outside| outside.reason == health.reason)
 }
 
 fn of_mode(mode: Mode) -> Health {
