@@ -36,10 +36,15 @@ fn expected(node: &ClusterNode) -> Option<usize> {
     usize::try_from(phones).ok().filter(|phones| *phones > 0)
 }
 
+/// How many phones a node lacks of those that it expects.
+pub fn missing(node: &ClusterNode, phones: &[Device]) -> usize {
+    expected(node).unwrap_or_default().saturating_sub(phones.len())
+}
+
 /// The phones of a node by USB controller, and what to do about their problems.
 pub fn report(node: &ClusterNode, layout: Layout) -> String {
     let phones = of(node);
-    let missing = expected(node).unwrap_or_default().saturating_sub(phones.len());
+    let missing = missing(node, &phones);
     let width = layout.width.filter(|_| !layout.wide);
     let mut sections = vec![headline(node, &phones, missing)];
     for (controller, phones) in by_controller(&phones) {
@@ -177,7 +182,7 @@ impl PartialOrd for Place {
 }
 
 /// Free ports between used ports of the hubs that have phones. A missing phone is probably at one of them.
-fn free_ports(phones: &[&Device]) -> BTreeSet<String> {
+pub fn free_ports(phones: &[&Device]) -> BTreeSet<String> {
     let chains: Vec<String> = phones.iter().map(|phone| device::split(&slot(phone)).1.to_owned()).collect();
     let hubs: BTreeSet<&str> = chains.iter().filter_map(|chain| Some(chain.rsplit_once('.')?.0)).collect();
     let used = |hub: &str| -> BTreeSet<u32> {

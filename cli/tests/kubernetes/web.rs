@@ -1,5 +1,6 @@
 //! `hatrack web` in Chromium, with a real API server.
 
+use hatrack_api::cluster_node::attribute::USB_PATH;
 use hatrack_api::{ClusterNode, Hat, HatBinding, HatSwap, SYSTEM_NAMESPACE};
 use hatrack_browser::{Browser, ENTER, PROGRAMS};
 use hatrack_fixtures::has;
@@ -132,6 +133,37 @@ async fn a_search_puts_the_machine_with_exactly_that_name_first() {
     browser.open(&format!("{url}rack?find={}", reader.node)).await;
 
     assert!(browser.shows("#machines", &similar).await.trim_start().starts_with(&reader.node));
+}
+
+#[tokio::test]
+async fn a_held_phone_that_is_unplugged_stays_on_the_page_until_it_returns() {
+    if !has(&PROGRAMS) {
+        return;
+    }
+    let plane = private_plane().await;
+    let phone = |port: u32| {
+        let attributes = json!({USB_PATH: {"string": format!("0000:00:14.0/1.{port}")}});
+        json!({"name": format!("phone-{port}"), "class": "phone", "attributes": attributes, "health": {"state": "Ready", "reason": "Said"}})
+    };
+    let node = from_value(json!({"metadata": {"name": "box"}, "spec": {"class": "phone-orchestrator"}})).unwrap();
+    let hat = json!({"binding": "b", "name": "tester", "wearer": "spiffe://x/people/ada", "phase": "Active", "devices": ["phone-2"]});
+    write_without_policies(&plane, &node, json!({"devices": [phone(1), phone(3)], "hats": [hat]})).await;
+
+    let (_web, url) = serve(command(&plane.kubeconfig_for(&plane.admin_identity().unwrap()).unwrap(), "web")).await;
+    let browser = Browser::start().await;
+    browser.open(&format!("{url}rack?find=missing")).await;
+
+    let shown = browser.shows("#machine-box", "ada; missing").await;
+    assert!(["phone-2", "Check its cable", "Port 1.2\nNo phone"].iter().all(|text| shown.contains(text)), "{shown}");
+    browser.fits_each_window("missing").await;
+
+    browser.open(&format!("{url}rack")).await;
+    let nodes = Api::<ClusterNode>::all(plane.admin().await.unwrap());
+    let all = Patch::Merge(json!({"status": {"devices": [phone(1), phone(2), phone(3)]}}));
+    once_allowed(async || nodes.patch_status("box", &PatchParams::default(), &all).await).await;
+
+    let shown = browser.shows("#machine-box", "Port 1.2\nphone-2").await;
+    assert!(!shown.to_lowercase().contains("missing") && !shown.contains("No phone"), "{shown}");
 }
 
 #[tokio::test]
@@ -363,8 +395,7 @@ async fn plant_markup(plane: &ControlPlane) {
     let condition = |kind: &str, field: &str| json!([{"type": kind, "status": "False", "reason": "Said", "message": marked(field), "lastTransitionTime": now}]);
 
     let node = from_value(json!({"metadata": {"name": "marked"}, "spec": {"class": "phone-orchestrator"}})).unwrap();
-    let attributes =
-        [("model", "model"), ("vendor", "vendor"), (hatrack_api::cluster_node::attribute::USB_PATH, "usb/port")];
+    let attributes = [("model", "model"), ("vendor", "vendor"), (USB_PATH, "usb/port")];
     let attributes: serde_json::Map<_, _> =
         attributes.into_iter().map(|(name, field)| (name.to_owned(), json!({"string": marked(field)}))).collect();
     let phone = json!({"name": "phone-a", "class": "phone", "attributes": attributes,
@@ -406,7 +437,7 @@ async fn markup_in_any_field_stays_text() {
     let browser = Browser::start().await;
 
     for (page, fields) in [
-        ("rack".to_owned(), &["model", "vendor", "port", "remedy", "holder", "trouble"][..]),
+        ("rack".to_owned(), &["model", "vendor", "port", "remedy", "holder", "device", "trouble"][..]),
         ("timeline".to_owned(), &["holder", "device", "phone-past", "held"]),
         ("runs".to_owned(), &["name", "hat", "wearer", "node", "cause", "array"]),
         (format!("run?id={:032x}", 1), &["name", "hat", "wearer", "node", "cause", "logGap"]),

@@ -146,6 +146,7 @@ pub struct DeviceGroup {
 
 #[derive(Debug)]
 pub struct Device {
+    /// Empty for a port without a phone.
     pub name: Text,
     /// That of a phone.
     pub port: Text,
