@@ -36,15 +36,10 @@ fn expected(node: &ClusterNode) -> Option<usize> {
     usize::try_from(phones).ok().filter(|phones| *phones > 0)
 }
 
-/// How many phones a node lacks of those that it expects.
-pub fn missing(node: &ClusterNode, phones: &[Device]) -> usize {
-    expected(node).unwrap_or_default().saturating_sub(phones.len())
-}
-
 /// The phones of a node by USB controller, and what to do about their problems.
 pub fn report(node: &ClusterNode, layout: Layout) -> String {
     let phones = of(node);
-    let missing = missing(node, &phones);
+    let missing = expected(node).unwrap_or_default().saturating_sub(phones.len());
     let width = layout.width.filter(|_| !layout.wide);
     let mut sections = vec![headline(node, &phones, missing)];
     for (controller, phones) in by_controller(&phones) {
@@ -185,7 +180,8 @@ impl PartialOrd for Place {
 pub fn free_ports(phones: &[&Device]) -> BTreeSet<String> {
     let chains: Vec<String> = phones.iter().map(|phone| device::split(&slot(phone)).1.to_owned()).collect();
     let hubs: BTreeSet<&str> = chains.iter().filter_map(|chain| Some(chain.rsplit_once('.')?.0)).collect();
-    let used = |hub: &str| -> BTreeSet<u32> {
+    // USB numbers the ports of a hub with one byte.
+    let used = |hub: &str| -> BTreeSet<u8> {
         let below = chains.iter().filter_map(|chain| chain.strip_prefix(hub)?.strip_prefix('.'));
         below.filter_map(|ports| ports.split('.').next()?.parse().ok()).collect()
     };
@@ -220,6 +216,12 @@ mod tests {
         let phones = ["c/1.1", "c/1.2.1", "c/1.2.4", "c/1.5"].map(phone);
         let free = free_ports(&phones.iter().collect::<Vec<_>>());
         assert_eq!(free.into_iter().collect::<Vec<_>>(), ["1.2.2", "1.2.3", "1.3", "1.4"]);
+    }
+
+    #[test]
+    fn a_port_that_no_hub_can_have_leaves_no_free_ports() {
+        let phones = ["c/1.1", "c/1.256"].map(phone);
+        assert!(free_ports(&phones.iter().collect::<Vec<_>>()).is_empty());
     }
 
     #[test]

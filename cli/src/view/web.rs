@@ -1,6 +1,7 @@
 //! Fills the model of `hatrack web` from the view of `top`.
 
 pub mod log;
+mod missing;
 mod past;
 mod rack;
 mod runs;
@@ -14,6 +15,7 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use kube::ResourceExt;
 
+use self::missing::Missing;
 pub use self::past::Past;
 use super::cluster_view::{ClusterView, Source};
 use super::nodes::{self, Readiness};
@@ -134,8 +136,7 @@ fn words_of(node: &ClusterNode, now: Timestamp) -> impl Iterator<Item = String> 
         [it.name.clone(), rack::state_of_device(node, it).words.to_string(), device::model(it).unwrap_or_default()]
     });
 
-    let missing = rack::missing(node).into_iter();
-    let of_missing = missing.flat_map(|name| [name.to_owned(), rack::state_of_missing(node, name).words.to_string()]);
+    let of_missing = Missing::all(node).flat_map(|it| it.held.into_iter().chain(["missing"])).map(str::to_owned);
 
     let of_machine = [node.name_any(), nodes::status(node)].into_iter().chain(nodes::wearers(node, now));
     of_machine.chain(of_devices).chain(of_missing)
@@ -144,7 +145,6 @@ fn words_of(node: &ClusterNode, now: Timestamp) -> impl Iterator<Item = String> 
 #[cfg(test)]
 mod tests {
     use hatrack_api::HatPolicy;
-    use hatrack_api::cluster_node::attribute::USB_PATH;
     use hatrack_web::Selection;
     use jiff::SignedDuration;
     use serde_json::{from_value, json};
@@ -216,36 +216,5 @@ mod tests {
         let expected = ["Unavailable", "Free", "a: ada; being stopped", "a: ada 8Gi; 16Gi left for shares"];
         assert_eq!(states.collect::<Vec<_>>(), expected);
         assert_eq!((rack.supplies[0].free, rack.supplies[0].in_use), (1, 2));
-    }
-
-    #[test]
-    fn a_missing_phone_is_shown_by_its_holder_and_by_the_ports_without_one() {
-        let phone = |port: u32| {
-            let attributes = json!({USB_PATH: {"string": format!("c/1.{port}")}});
-            json!({"name": format!("phone-{port}"), "class": "phone", "attributes": attributes, "health": {"state": "Ready", "reason": "A"}})
-        };
-        let tiles = |reported: Option<&[u32]>, expected: u32, held: &[&str]| {
-            let spec = json!({"class": "phone-orchestrator", "expects": {"phones": expected}});
-            let hat = json!({"binding": "b", "name": "tester", "wearer": "ada", "phase": "Active", "devices": held});
-            let devices = reported.map(|ports| ports.iter().copied().map(phone).collect::<Vec<_>>());
-            let node = json!({"metadata": {"name": "a"}, "spec": spec, "status": {"devices": devices, "hats": [hat]}});
-
-            let mut view = ClusterView::default();
-            view.apply(Change::All(vec![from_value::<ClusterNode>(node).unwrap()]), now());
-
-            let [machine] = pages(&view).rack(&Selection::default()).machines.items.try_into().unwrap();
-            let tiles = machine.groups.iter().flat_map(|group| &group.devices);
-            tiles.map(|it| format!("{}|{}|{}", it.port, it.name, it.state.words)).collect::<Vec<_>>()
-        };
-        let [first, gap, third] = ["1.1|phone-1|tester: ada", "1.2||No phone", "1.3|phone-3|Unavailable"];
-
-        assert_eq!(tiles(Some(&[1, 3]), 2, &["phone-1"]), [first, third]);
-        assert_eq!(tiles(Some(&[1, 3]), 3, &["phone-1"]), [first, gap, third]);
-        assert_eq!(
-            tiles(Some(&[1, 3]), 0, &["phone-1", "phone-2"]),
-            ["|phone-2|tester: ada; missing", first, gap, third]
-        );
-        // A machine that has not reported its devices may have them all.
-        assert_eq!(tiles(None, 3, &["phone-1"]), [""; 0]);
     }
 }

@@ -136,7 +136,7 @@ async fn a_search_puts_the_machine_with_exactly_that_name_first() {
 }
 
 #[tokio::test]
-async fn a_held_phone_that_is_unplugged_stays_on_the_page_until_it_returns() {
+async fn a_held_phone_that_is_unplugged_is_shown_as_missing_and_then_back_at_its_port() {
     if !has(&PROGRAMS) {
         return;
     }
@@ -151,13 +151,13 @@ async fn a_held_phone_that_is_unplugged_stays_on_the_page_until_it_returns() {
 
     let (_web, url) = serve(command(&plane.kubeconfig_for(&plane.admin_identity().unwrap()).unwrap(), "web")).await;
     let browser = Browser::start().await;
-    browser.open(&format!("{url}rack?find=missing")).await;
+    browser.open(&format!("{url}rack")).await;
+    browser.shows("#supplies", "1 missing").await;
 
     let shown = browser.shows("#machine-box", "ada; missing").await;
-    assert!(["phone-2", "Check its cable", "Port 1.2\nNo phone"].iter().all(|text| shown.contains(text)), "{shown}");
+    assert!(["phone-2", "Check the cables", "Port 1.2\nNo phone"].iter().all(|text| shown.contains(text)), "{shown}");
     browser.fits_each_window("missing").await;
 
-    browser.open(&format!("{url}rack")).await;
     let nodes = Api::<ClusterNode>::all(plane.admin().await.unwrap());
     let all = Patch::Merge(json!({"status": {"devices": [phone(1), phone(2), phone(3)]}}));
     once_allowed(async || nodes.patch_status("box", &PatchParams::default(), &all).await).await;
@@ -400,7 +400,7 @@ async fn plant_markup(plane: &ControlPlane) {
         attributes.into_iter().map(|(name, field)| (name.to_owned(), json!({"string": marked(field)}))).collect();
     let phone = json!({"name": "phone-a", "class": "phone", "attributes": attributes,
         "health": {"state": "Degraded", "reason": "Said", "message": marked("remedy")}});
-    let hat = json!({"binding": "b", "name": "tester", "wearer": marked("holder"), "phase": "Active", "devices": ["phone-a", marked("device")]});
+    let hat = json!({"binding": "b", "name": "tester", "wearer": marked("holder"), "phase": "Active", "devices": ["phone-a", marked("phone-device")]});
     let status = json!({"devices": [phone], "hats": [hat], "conditions": condition("Ready", "trouble")});
     write_without_policies(plane, &node, status).await;
 

@@ -121,6 +121,8 @@ pub struct Supply {
     pub free: usize,
     pub in_use: usize,
     pub total: usize,
+    /// Those that are held or expected, but not reported. They are not in the total.
+    pub missing: usize,
     pub commands: Vec<Command>,
 }
 

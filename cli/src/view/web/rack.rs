@@ -1,13 +1,12 @@
 //! The machines, and what is free.
 
-use std::collections::BTreeSet;
-
 use hatrack_api::cluster_node::{self, DeviceClass, HealthState};
 use hatrack_api::{ClusterNode, Hat, HatBinding};
 use hatrack_web::Selection;
 use hatrack_web::model::{Command, Device, DeviceGroup, Machine, Problem, Rack, State, Supply, Text, Tone};
 use kube::ResourceExt;
 
+use super::missing::{self, Missing};
 use super::{MACHINES, Pages, is_open, state_of, words_of};
 use crate::forecast::start::Start;
 use crate::view::inventory::{self, CLASSES, counts_in};
@@ -15,8 +14,6 @@ use crate::view::{bindings, device, devices, health, nodes, order, phones, weare
 
 /// Most hats that are suggested for a class of devices.
 const HATS: usize = 3;
-
-const REMEDY_FOR_MISSING: &str = "The machine no longer reports this hardware. Check its cable and its power.";
 
 impl Pages<'_> {
     pub fn rack(&self, selection: &Selection) -> Rack {
@@ -32,8 +29,10 @@ impl Pages<'_> {
     }
 
     fn supply(&self, class: DeviceClass) -> Option<Supply> {
-        let mut supply = Supply { noun: "", free: 0, in_use: 0, total: 0, commands: Vec::new() };
+        let mut supply = Supply { noun: "", free: 0, in_use: 0, total: 0, missing: 0, commands: Vec::new() };
         for node in &self.view.nodes.all {
+            supply.missing += Missing::of(node, class).map_or(0, |missing| missing.count);
+
             let is_open = is_open(node);
             for found in devices::reported(node).unwrap_or_default().iter().filter(|found| counts_in(found, class)) {
                 let is_held = devices::holders(node, &found.name).next().is_some();
@@ -45,7 +44,7 @@ impl Pages<'_> {
 
         supply.noun = device::noun(class, supply.total);
         supply.commands = self.view.hats.all.iter().filter_map(|hat| self.request_for(hat, class)).take(HATS).collect();
-        Some(supply).filter(|supply| supply.total > 0)
+        Some(supply).filter(|supply| supply.total + supply.missing > 0)
     }
 
     /// How to ask for one device of a class, if the hat gives them.
@@ -67,6 +66,12 @@ impl Pages<'_> {
     fn machine(&self, node: &ClusterNode) -> Machine {
         let name = node.name_any();
         let trouble = nodes::trouble(node);
+        let problems = inventory::problems(devices::reported(node).unwrap_or_default());
+        let problems = problems.into_iter().map(|(health, names)| Problem {
+            state: State::new(if health.is_usable() { Tone::Waiting } else { Tone::Bad }, &health.reason),
+            devices: inventory::named(&names).into(),
+            remedy: health.message.as_str().into(),
+        });
         let reservations = self.waiting().filter_map(|binding| self.reservation(binding, &name));
 
         let mut commands = Vec::new();
@@ -85,7 +90,7 @@ impl Pages<'_> {
             state: state_of(node),
             trouble: trouble.into(),
             groups: groups(node),
-            problems: problems(node),
+            problems: Missing::all(node).map(|missing| missing.problem()).chain(problems).collect(),
             hats: nodes::wearers(node, self.now).into_iter().chain(reservations).map(Text::from).collect(),
             commands,
             name: name.into(),
@@ -112,84 +117,45 @@ impl Pages<'_> {
     }
 }
 
-/// The devices that hats hold, and that are not in the machine's report.
-pub fn missing(node: &ClusterNode) -> Vec<&str> {
-    let Some(reported) = devices::reported(node) else { return Vec::new() };
-
-    let hats = node.status.iter().flat_map(|status| status.hats.iter().flatten());
-    let held: BTreeSet<&str> = hats.flat_map(|hat| &hat.devices).map(String::as_str).collect();
-
-    held.into_iter().filter(|name| reported.iter().all(|found| found.name != *name)).collect()
-}
-
-fn problems(node: &ClusterNode) -> Vec<Problem> {
-    let problem = |tone, reason: &str, names: &[&str], remedy: &str| Problem {
-        state: State::new(tone, reason),
-        devices: inventory::named(names).into(),
-        remedy: remedy.into(),
-    };
-
-    let missing = missing(node);
-    let of_missing = (!missing.is_empty()).then(|| problem(Tone::Bad, "Missing", &missing, REMEDY_FOR_MISSING));
-
-    let of_reported = inventory::problems(devices::reported(node).unwrap_or_default());
-    let of_reported = of_reported.into_iter().map(|(health, names)| {
-        problem(if health.is_usable() { Tone::Waiting } else { Tone::Bad }, &health.reason, &names, &health.message)
-    });
-
-    of_missing.into_iter().chain(of_reported).collect()
-}
-
 fn groups(node: &ClusterNode) -> Vec<DeviceGroup> {
-    let missing = missing(node);
-    let held = |name: &&str| Device {
+    let held = Missing::all(node).flat_map(|missing| missing.held);
+    let held = held.map(|name| Device {
         name: name.into(),
         port: Text::default(),
         model: Text::default(),
-        state: state_of_missing(node, name),
-    };
-    let of_missing = DeviceGroup { title: "Held, but missing".into(), devices: missing.iter().map(held).collect() };
+        state: missing::state(node, name),
+    });
+    let of_missing = DeviceGroup { title: "Held, but missing".into(), devices: held.collect() };
 
     let all = inventory::sorted(devices::reported(node).unwrap_or_default());
     let of_class = |class| {
-        let found = all.iter().filter(|found| counts_in(found, class));
-        let tiles: Vec<_> = found.map(|found| tile(node, found)).collect();
+        let tiles: Vec<_> = all.iter().filter(|found| counts_in(found, class)).map(|found| tile(node, found)).collect();
         DeviceGroup { title: format!("{} {}", tiles.len(), device::noun(class, tiles.len())).into(), devices: tiles }
     };
     let of_classes = [DeviceClass::Gpu, DeviceClass::Accelerator].map(of_class);
 
     let phones = phones::of(node);
-    let lacks_some = !missing.is_empty() || phones::missing(node, &phones) > 0;
     let at_controllers =
-        phones::by_controller(&phones).map(|(controller, found)| at_controller(node, &controller, &found, lacks_some));
+        phones::by_controller(&phones).map(|(controller, found)| at_controller(node, &controller, &found));
 
     let groups = [of_missing].into_iter().chain(of_classes).chain(at_controllers);
     groups.filter(|group| !group.devices.is_empty()).collect()
 }
 
-/// A machine does not report where a phone was, so the ports between the others show where to look for it.
-fn at_controller(
-    node: &ClusterNode,
-    controller: &str,
-    found: &[&cluster_node::Device],
-    lacks_some: bool,
-) -> DeviceGroup {
-    let free = if lacks_some { phones::free_ports(found) } else { BTreeSet::new() };
-    let of_port = |port: &String| Device {
+/// The phones, and while one is missing also the ports that `hatrack phones` lists as free.
+fn at_controller(node: &ClusterNode, controller: &str, found: &[&cluster_node::Device]) -> DeviceGroup {
+    let empty = Missing::of(node, DeviceClass::Phone).into_iter().flat_map(|_| phones::free_ports(found));
+    let empty = empty.map(|port| Device {
         name: Text::default(),
         port: port.into(),
         model: Text::default(),
         state: State::new(Tone::Off, "No phone"),
-    };
+    });
 
-    let mut tiles: Vec<_> = found.iter().map(|found| tile(node, found)).chain(free.iter().map(of_port)).collect();
+    let mut tiles: Vec<_> = found.iter().map(|found| tile(node, found)).chain(empty).collect();
     tiles.sort_by(|a, b| order::natural(&a.port.to_string(), &b.port.to_string()));
 
-    DeviceGroup { title: phones::title(controller, found.len(), free.len()).into(), devices: tiles }
-}
-
-pub fn state_of_missing(node: &ClusterNode, name: &str) -> State {
-    State::new(Tone::Bad, format!("{}; missing", devices::user(node, name).unwrap_or_default()))
+    DeviceGroup { title: phones::title(controller, found.len(), 0).into(), devices: tiles }
 }
 
 fn tile(node: &ClusterNode, found: &cluster_node::Device) -> Device {
