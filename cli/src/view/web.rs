@@ -136,7 +136,7 @@ fn words_of(node: &ClusterNode, now: Timestamp) -> impl Iterator<Item = String> 
         [it.name.clone(), rack::state_of_device(node, it).words.to_string(), device::model(it).unwrap_or_default()]
     });
 
-    let of_missing = Missing::all(node).flat_map(|it| it.held.into_iter().chain(["missing"])).map(str::to_owned);
+    let of_missing = Missing::all(node).flat_map(Missing::words);
 
     let of_machine = [node.name_any(), nodes::status(node)].into_iter().chain(nodes::wearers(node, now));
     of_machine.chain(of_devices).chain(of_missing)

@@ -153,11 +153,14 @@ async fn a_held_phone_that_is_unplugged_is_shown_as_missing_and_then_back_at_its
     let browser = Browser::start().await;
     browser.open(&format!("{url}rack")).await;
     browser.shows("#supplies", "1 missing").await;
+    let link = browser.evaluate("document.querySelector('#supplies a').href").await;
+    browser.open(link.as_str().unwrap()).await;
 
     let shown = browser.shows("#machine-box", "ada; missing").await;
     assert!(["phone-2", "Check the cables", "Port 1.2\nNo phone"].iter().all(|text| shown.contains(text)), "{shown}");
     browser.fits_each_window("missing").await;
 
+    browser.open(&format!("{url}rack")).await;
     let nodes = Api::<ClusterNode>::all(plane.admin().await.unwrap());
     let all = Patch::Merge(json!({"status": {"devices": [phone(1), phone(2), phone(3)]}}));
     once_allowed(async || nodes.patch_status("box", &PatchParams::default(), &all).await).await;

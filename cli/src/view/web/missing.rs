@@ -22,7 +22,7 @@ impl<'a> Missing<'a> {
         CLASSES.into_iter().filter_map(|class| Self::of(node, class))
     }
 
-    /// `None` also if the machine could not tell.
+    /// `None` also if the machine says that it could not tell.
     pub fn of(node: &'a ClusterNode, class: DeviceClass) -> Option<Self> {
         let reported = devices::reported(node).filter(|reported| is_complete(node, reported))?;
 
@@ -38,6 +38,13 @@ impl<'a> Missing<'a> {
         (count > 0).then_some(Self { class, held, count })
     }
 
+    /// What the machine is found by. The link at the top of the page looks for `missing` and the noun.
+    pub fn words(self) -> impl Iterator<Item = String> {
+        let of_class = format!("missing {}", device::noun(self.class, 0));
+
+        self.held.into_iter().map(str::to_owned).chain([of_class])
+    }
+
     pub fn problem(&self) -> Problem {
         let remedy = match self.class {
             DeviceClass::Phone => {
@@ -49,10 +56,13 @@ impl<'a> Missing<'a> {
             DeviceClass::Accelerator => "Check the connections and the power of the accelerators.",
         };
 
+        // The condition of a machine with an unhealthy device leaves out what it could not read.
+        let unread = "On the machine, `hatrack discover` also says if something cannot be read.";
+
         Problem {
             state: State::new(Tone::Bad, "Missing"),
             devices: format!("{} {}", self.count, device::noun(self.class, self.count)).into(),
-            remedy: remedy.into(),
+            remedy: format!("{remedy} {unread}").into(),
         }
     }
 }
@@ -118,8 +128,12 @@ mod tests {
     }
 
     fn rack(node: &Value) -> Rack {
+        rack_of(json!([node]))
+    }
+
+    fn rack_of(nodes: Value) -> Rack {
         let mut view = ClusterView::default();
-        view.apply(Change::All(vec![from_value::<ClusterNode>(node.clone()).unwrap()]), now());
+        view.apply(Change::All(from_value::<Vec<ClusterNode>>(nodes).unwrap()), now());
 
         Pages { view: &view, me: None, now: now(), zone: TimeZone::UTC }.rack(&Selection::default())
     }
@@ -132,7 +146,7 @@ mod tests {
     }
 
     fn is_found_as_missing(node: &Value) -> bool {
-        words_of(&from_value(node.clone()).unwrap(), now()).any(|word| word == "missing")
+        words_of(&from_value(node.clone()).unwrap(), now()).any(|word| word == "missing phones")
     }
 
     #[test]
@@ -159,6 +173,16 @@ mod tests {
 
         assert!(is_found_as_missing(&machine(3, &[])));
         assert!(!is_found_as_missing(&machine(2, &["phone-1"])));
+        assert!(!is_found_as_missing(&machine(2, &["gpu-0"])));
+    }
+
+    #[test]
+    fn a_machine_with_a_missing_device_comes_before_a_healthy_one() {
+        let mut lacking = machine(0, &["phone-2"]);
+        lacking["metadata"]["name"] = json!("z");
+
+        let machines = rack_of(json!([machine(0, &[]), lacking])).machines.items;
+        assert_eq!(machines[0].name.to_string(), "z");
     }
 
     #[test]

@@ -19,7 +19,10 @@ impl Pages<'_> {
     pub fn rack(&self, selection: &Selection) -> Rack {
         let mut found = nodes::worst_first(&self.view.nodes.all);
         found.retain(|node| selection.matches(|| words_of(node, self.now)));
-        found.sort_by_key(|node| !selection.is_exactly(&node.name_any()));
+        found.sort_by_cached_key(|node| {
+            let is_healthy = nodes::trouble(node).is_empty() && Missing::all(node).next().is_none();
+            (!selection.is_exactly(&node.name_any()), is_healthy)
+        });
 
         Rack {
             notes: self.gaps(),

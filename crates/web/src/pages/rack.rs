@@ -23,7 +23,7 @@ fn supply(supply: &Supply) -> Markup {
         div .card {
             h2 { span .large { (supply.free) } " of " (supply.total) " " (supply.noun) " free" }
             p .quiet { (supply.in_use) " in use" @if unavailable > 0 { ", " (unavailable) " unavailable" } }
-            @if supply.missing > 0 { p { a href="rack?find=missing" { (supply.missing) " missing" } } }
+            @if supply.missing > 0 { p { a href={ "rack?find=missing+" (supply.noun) } { (supply.missing) " missing" } } }
             (parts::commands(&supply.commands))
         }
     }
